@@ -63,13 +63,14 @@ impl<S: AsyncRead + Unpin> AsyncRead for AnyAuthority<S> {
         let this = self.get_mut();
         loop {
             let mut written = 0;
-            while written < out.len()
-                && !this.buffer.is_empty()
-                && (this.checked_bytes > 0 || this.check_next_frame().is_some())
-            {
+            while written < out.len() && !this.buffer.is_empty() {
+                if this.checked_bytes == 0 && this.check_next_frame().is_none() {
+                    break;
+                }
                 let count = this.checked_bytes.min(this.buffer.len()).min(out.len() - written);
                 out[written..][..count].copy_from_slice(this.buffer.drain(..count).as_slice());
-                (written, this.checked_bytes) = (written + count, this.checked_bytes - count);
+                written += count;
+                this.checked_bytes -= count;
             }
             if written > 0 || out.is_empty() {
                 // An idle connection keeps no buffer.
@@ -135,26 +136,30 @@ fn replace_authority(payload: &[u8], flags: u8) -> Option<Vec<u8>> {
         let before = &payload[..payload.len() - rest.len()];
         let value = take_string(&mut rest)?;
         if is_authority {
-            let value = decode(value).filter(|it| Authority::try_from(&it[..]).is_err())?;
+            let value = decode(value)?;
+            if Authority::try_from(&value[..]).is_ok() {
+                return None;
+            }
             return Some([before, &filler(value.len()), rest].concat());
         }
     }
 }
 
+fn take_byte(bytes: &mut &[u8]) -> Option<usize> {
+    let (first, rest) = bytes.split_first()?;
+    *bytes = rest;
+    Some(usize::from(*first))
+}
+
 fn take_integer(bytes: &mut &[u8], prefix_bits: u32) -> Option<usize> {
-    let mut take = || {
-        let (first, rest) = bytes.split_first()?;
-        *bytes = rest;
-        Some(usize::from(*first))
-    };
     let prefix_max = (1 << prefix_bits) - 1;
-    let mut value = take()? & prefix_max;
+    let mut value = take_byte(bytes)? & prefix_max;
     if value < prefix_max {
         return Some(value);
     }
     // Three more bytes give any length that fits into a frame.
     for shift in [0, 7, 14] {
-        let byte = take()?;
+        let byte = take_byte(bytes)?;
         value += (byte & 0x7f) << shift;
         if byte < 0x80 {
             return Some(value);
@@ -183,7 +188,6 @@ fn decode((string, is_compressed): (&[u8], bool)) -> Option<Vec<u8>> {
 
 /// An encoded string of this many `x`. That is a name without a dot, so it counts as local.
 fn filler(length: usize) -> Vec<u8> {
-    let low_bits = |value: usize| value.to_le_bytes()[0] & 0x7f;
     let mut bytes = vec![low_bits(length.min(0x7f))];
     if let Some(mut rest) = length.checked_sub(0x7f) {
         while rest >= 0x80 {
@@ -194,6 +198,11 @@ fn filler(length: usize) -> Vec<u8> {
     }
     bytes.resize(bytes.len() + length, b'x');
     bytes
+}
+
+/// The lowest seven bits of a number.
+fn low_bits(number: usize) -> u8 {
+    number.to_le_bytes()[0] & 0x7f
 }
 
 #[cfg(test)]

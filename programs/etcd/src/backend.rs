@@ -156,7 +156,8 @@ impl Backend for Space {
 
     fn usage(&self) -> BoxFuture<'_, Usage> {
         Box::pin(async {
-            Ok(Usage::new(self.read(|state| Ok(state.bytes())).await?, self.file_bytes()?))
+            let bytes_in_use = self.read(|state| Ok(state.bytes())).await?;
+            Ok(Usage::new(bytes_in_use, self.file_bytes()?))
         })
     }
 

@@ -18,7 +18,8 @@ pub(crate) async fn run<T>(space: &Space, retention: Retention, clock: Clock) ->
     let Some(schedule) = CompactionSchedule::new(retention) else {
         return smol::future::pending().await;
     };
-    let (interval, schedule) = (schedule.interval(), Arc::new(Mutex::new(schedule)));
+    let interval = schedule.interval();
+    let schedule = Arc::new(Mutex::new(schedule));
     loop {
         // Another member may have been quicker, and any other failure is tried again.
         if let Err(error) = compact_if_due(space, Arc::clone(&schedule), clock).await {

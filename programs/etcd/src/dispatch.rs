@@ -98,9 +98,10 @@ impl Service {
         client: Client<'_>,
         work: impl Future<Output = Result<(), Refusal>>,
     ) -> Result<(), Refusal> {
-        match client.requires_leader {
-            true => quorum::guard(&*self.space, quorum::no_leader, work).await,
-            false => work.await,
+        if client.requires_leader {
+            quorum::guard(&*self.space, quorum::no_leader, work).await
+        } else {
+            work.await
         }
     }
 }

@@ -51,7 +51,8 @@ pub(crate) fn new_query_reader() -> Arc<Reader> {
 
 /// Expires leases for ever. The caller may choose `T`, since this never returns.
 pub(crate) async fn run<T>(space: &Space, reader: Arc<Reader>, clock: Clock) -> T {
-    let (expirer, writes) = (LeaseExpirer { space, reader, clock }, LocalExecutor::new());
+    let expirer = LeaseExpirer { space, reader, clock };
+    let writes = LocalExecutor::new();
     let expire = async {
         loop {
             if let Err(error) = expirer.scan_and_expire(&writes).await {
@@ -65,12 +66,14 @@ pub(crate) async fn run<T>(space: &Space, reader: Arc<Reader>, clock: Clock) -> 
 
 impl LeaseExpirer<'_> {
     async fn scan_and_expire<'a>(&'a self, writes: &LocalExecutor<'a>) -> Result<(), Error> {
-        let (reader, clock) = (Arc::clone(&self.reader), self.clock);
+        let reader = Arc::clone(&self.reader);
+        let clock = self.clock;
         if self.reader.with_timers(|timers| timers.is_empty()) {
             self.space.wait_for(|state| Ok(hypernode_kv::next_expiries(state, 1)?.pop())).await?;
         }
-        let scan =
-            self.space.read(move |state| reader.with_timers(|it| it.scan(state, clock.now())));
+        let scan = self
+            .space
+            .read(move |state| reader.with_timers(|timers| timers.scan(state, clock.now())));
         scan.await?;
         match self.reader.with_timers(|timers| timers.next_action(clock.now())) {
             Some(LeaseAction::Barrier(since)) => writes.spawn(self.write_barrier(since)).detach(),

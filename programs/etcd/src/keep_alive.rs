@@ -35,9 +35,11 @@ pub(crate) async fn run(
     out: &ResponseWriter,
     renew: impl AsyncFn(i64) -> Result<LeaseResponse, Refusal>,
 ) -> Result<(), Refusal> {
-    let ((done, results), renew) = (channel::bounded(RENEWALS_PER_STREAM_MAX), &renew);
+    let (done, results) = channel::bounded(RENEWALS_PER_STREAM_MAX);
+    let renew = &renew;
     // Maps each lease that is being renewed to the number of requests that wait for it.
-    let (mut in_flight, mut has_ended) = (BTreeMap::<i64, u64>::new(), false);
+    let mut in_flight = BTreeMap::<i64, u64>::new();
+    let mut has_ended = false;
     let tasks = LocalExecutor::new();
     while !has_ended || !in_flight.is_empty() {
         let renewed = async {
@@ -46,9 +48,10 @@ pub(crate) async fn run(
             Ok(Wakeup::Renewed(id, result?))
         };
         let request = async {
-            match has_ended || in_flight.len() >= RENEWALS_PER_STREAM_MAX {
-                true => pending().await,
-                false => requests.next().await.map(Wakeup::Request),
+            if has_ended || in_flight.len() >= RENEWALS_PER_STREAM_MAX {
+                pending().await
+            } else {
+                requests.next().await.map(Wakeup::Request)
             }
         };
         match tasks.run(renewed.or(request)).await? {

@@ -75,7 +75,8 @@ impl LocalStore {
         encoded_bytes: usize,
     ) -> Result<(Found, MemoryPermit), Refusal> {
         let memory_bytes_max = self.large_answers.bytes().min(encoded_bytes.max(ANSWER_BYTES_MAX));
-        let (query, mut permit) = (Arc::new(query), MemoryPermit::default());
+        let query = Arc::new(query);
+        let mut permit = MemoryPermit::default();
         let tries = [
             (None, SMALL_ANSWER_BYTES),
             (Some(&self.medium_answers), MEDIUM_ANSWER_BYTES),
@@ -88,8 +89,8 @@ impl LocalStore {
                 permit = pool.reserve(memory_bytes).await;
             }
             let mut limit = AnswerLimit::new(memory_bytes);
-            (limit.encoded_bytes, limit.is_last_try) =
-                (encoded_bytes, memory_bytes == memory_bytes_max);
+            limit.encoded_bytes = encoded_bytes;
+            limit.is_last_try = memory_bytes == memory_bytes_max;
             match self.try_read(&query, limit).await {
                 Err(refusal) if refusal.is_answer_too_large() && limit.is_last_try => break,
                 Err(refusal) if refusal.is_answer_too_large() => {}
@@ -102,7 +103,9 @@ impl LocalStore {
     }
 
     async fn try_read(&self, query: &Arc<Query>, limit: AnswerLimit) -> Result<Found, Refusal> {
-        let (query, reader, clock) = (Arc::clone(query), Arc::clone(&self.reader), self.clock);
+        let query = Arc::clone(query);
+        let reader = Arc::clone(&self.reader);
+        let clock = self.clock;
         Ok(self
             .space
             .wait_for(move |state| reader.query_within(state, &query, clock.now(), limit))

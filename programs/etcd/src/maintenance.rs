@@ -57,11 +57,12 @@ impl Service {
             // A server does not know the other members' ports, so it is a cluster of one.
             MaintenanceMethod::Members => {
                 requests.read_unary::<Empty>().await?;
-                let (id, name) = (self.member_id, self.name.clone());
+                let id = self.member_id;
+                let name = self.name.clone();
                 let client_urls = own_url.into_iter().collect();
                 let members = vec![Member { id, name, client_urls, peer_urls: Vec::new() }];
                 let is_logged_in = context.access > Access::None;
-                let header = self.response_header(header.filter(|_| is_logged_in));
+                let header = self.response_header(if is_logged_in { header } else { None });
                 out.send_unary(&MemberListResponse { header, members }).await
             }
             MaintenanceMethod::Status => {
@@ -91,7 +92,8 @@ impl Service {
 
     /// A server with a quorum calls itself the leader, since it takes writes like any other.
     async fn status(&self, revision: i64) -> Result<ServerStatus, Refusal> {
-        let (usage, quorum) = (self.space.usage().await?, quorum::check(&*self.space).await);
+        let usage = self.space.usage().await?;
+        let quorum = quorum::check(&*self.space).await;
         let mut errors = Vec::new();
         if let Err(cause) = &quorum {
             errors.extend([quorum::no_leader().message, cause.message.clone()]);
@@ -103,7 +105,7 @@ impl Service {
             header: None,
             version: ETCD_VERSION.to_owned(),
             db_size: usage.file_bytes,
-            leader: quorum.map_or(0, |()| self.member_id),
+            leader: if quorum.is_ok() { self.member_id } else { 0 },
             raft_index: revision.unsigned_abs(),
             raft_term: 1,
             raft_applied_index: revision.unsigned_abs(),
@@ -120,7 +122,7 @@ impl Service {
         let is_raised =
             is_full && [AlarmType::None.into(), no_space.alarm].contains(&request.alarm);
         match request.action.try_into().unwrap_or_default() {
-            AlarmAction::Get => Ok(Vec::from_iter(is_raised.then_some(no_space))),
+            AlarmAction::Get if is_raised => Ok(vec![no_space]),
             AlarmAction::Activate => {
                 Err(Refusal::new(Code::Unimplemented, "hypernode takes no alarms from clients"))
             }
@@ -128,21 +130,21 @@ impl Service {
                 Code::FailedPrecondition,
                 "the key space is still full: delete keys and compact, and the alarm ends by itself",
             )),
-            AlarmAction::Deactivate => Ok(Vec::new()),
+            AlarmAction::Get | AlarmAction::Deactivate => Ok(Vec::new()),
         }
     }
 
     /// Hashes all keys as they were at a revision. Unlike etcd, it leaves out their older versions.
     async fn hash(&self, context: RequestContext<'_>, revision: i64) -> Result<u32, Refusal> {
-        let (mut hasher, limit) = (Blake2s256::new(), HASHED_KEYS_PER_READ_MAX);
+        let mut hasher = Blake2s256::new();
         let mut page = RangeRequest {
             key: vec![0],
             range_end: vec![0],
             revision,
-            limit,
+            limit: HASHED_KEYS_PER_READ_MAX,
+            serializable: true,
             ..Default::default()
         };
-        page.serializable = true;
         loop {
             let found = match self.range(context, page.clone()).await {
                 Err(refusal) if refusal.is_answer_too_large() && page.limit > 1 => {
@@ -151,8 +153,13 @@ impl Service {
                 }
                 found => found?,
             };
-            found.kvs.iter().for_each(|it| hasher.update(it.encode_length_delimited_to_vec()));
-            let Some(last) = found.kvs.last().filter(|_| found.more) else { break };
+            for key_value in &found.kvs {
+                hasher.update(key_value.encode_length_delimited_to_vec());
+            }
+            if !found.more {
+                break;
+            }
+            let Some(last) = found.kvs.last() else { break };
             page.key = [&last.key[..], &[0]].concat();
             // The next read may have to wait for this very permit.
             drop(context.permit.take());
@@ -168,14 +175,16 @@ impl Service {
         let watch = WatchCreateRequest { key: vec![0], start_revision: 1, ..Default::default() };
         drop(context.permit.take());
         let found = self.read(context.permit, Query { watches: vec![watch], ..Query::default() });
-        Ok(found.await?.news.first().map(|it| it.compact_revision).filter(|it| *it > 0))
+        Ok(found
+            .await?
+            .news
+            .first()
+            .map(|news| news.compact_revision)
+            .filter(|revision| *revision > 0))
     }
 
     /// Answers `/version` and the health checks, which need no token, as in etcd.
     pub(crate) async fn answer_get(&self, uri: &Uri) -> Option<Response<ResponseBody>> {
-        let query = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
-        let has =
-            |name: &str, value: &str| query.into_iter().any(|it| it.0 == name && it.1 == value);
         let path: Vec<_> = uri.path().split('/').skip(1).collect();
         let (media_type, (is_well, body)) = match path[..] {
             ["version"] => {
@@ -185,20 +194,26 @@ impl Service {
                 ("application/json", (true, body + "\n"))
             }
             ["health"] => {
-                let reason =
-                    self.ill_health(!has("serializable", "true"), !has("exclude", "NOSPACE")).await;
-                let (is_well, reason) = (reason.is_none(), reason.unwrap_or_default());
+                let needs_quorum = !has_option(uri, "serializable", "true");
+                let needs_space = !has_option(uri, "exclude", "NOSPACE");
+                let reason = self.ill_health(needs_quorum, needs_space).await;
+                let is_well = reason.is_none();
+                let reason = reason.unwrap_or_default();
                 let body = json!({ "health": is_well.to_string(), "reason": reason });
                 ("application/json", (is_well, body.to_string()))
             }
             [group @ ("livez" | "readyz"), ref rest @ ..] => {
                 let all = if group == "livez" { LIVENESS_CHECKS } else { READINESS_CHECKS };
                 let checks = match rest {
-                    [] => all.iter().copied().filter(|it| !has("exclude", it)).collect(),
+                    [] => all
+                        .iter()
+                        .copied()
+                        .filter(|check| !has_option(uri, "exclude", check))
+                        .collect(),
                     [check] if all.contains(check) => vec![*check],
                     _ => return None,
                 };
-                let is_verbose = query.into_iter().any(|it| it.0 == "verbose");
+                let is_verbose = query_options(uri).any(|(name, _)| name == "verbose");
                 ("text/plain; charset=utf-8", self.run_checks(&checks, is_verbose).await)
             }
             _ => return None,
@@ -210,7 +225,8 @@ impl Service {
     /// Returns whether all these checks pass, and the report in etcd's form.
     async fn run_checks(&self, checks: &[&str], is_verbose: bool) -> (bool, String) {
         let local_fault = self.ill_health(false, false).await;
-        let (mut is_well, mut report) = (true, String::new());
+        let mut is_well = true;
+        let mut report = String::new();
         for &check in checks {
             let fault = match &local_fault {
                 None if check == QUORUM_CHECK => self.ill_health(true, false).await,
@@ -238,7 +254,17 @@ impl Service {
             }
             Some(Ok(_)) => {}
         }
-        (needs_quorum && quorum::check(&*self.space).await.is_err())
-            .then(|| "RAFT NO LEADER".to_owned())
+        if needs_quorum && quorum::check(&*self.space).await.is_err() {
+            return Some("RAFT NO LEADER".to_owned());
+        }
+        None
     }
+}
+
+fn query_options(uri: &Uri) -> form_urlencoded::Parse<'_> {
+    form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes())
+}
+
+fn has_option(uri: &Uri, name: &str, value: &str) -> bool {
+    query_options(uri).any(|(given_name, given_value)| given_name == name && given_value == value)
 }

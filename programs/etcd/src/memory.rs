@@ -42,7 +42,8 @@ impl MemoryPool {
 
     /// Waits until `bytes` are free, or all of the pool if that is smaller.
     pub(crate) async fn reserve(&self, bytes: usize) -> MemoryPermit {
-        let (_turn, mut units) = (self.turn.lock().await, Vec::new());
+        let _turn = self.turn.lock().await;
+        let mut units = Vec::new();
         while units.len() < bytes.div_ceil(self.unit_bytes).min(self.unit_count) {
             units.push(self.free_units.acquire_arc().await);
         }

@@ -127,7 +127,7 @@ pub(crate) fn is_etcd_path(path: &str) -> bool {
 }
 
 fn strip_prefix(path: &str) -> &str {
-    PATH_PREFIXES.into_iter().find_map(|it| path.strip_prefix(it)).unwrap_or(path)
+    PATH_PREFIXES.into_iter().find_map(|prefix| path.strip_prefix(prefix)).unwrap_or(path)
 }
 
 fn alternative(name: &str) -> &'static str {

@@ -51,9 +51,10 @@ pub(crate) async fn answer(
     body: RequestBody,
 ) -> Result<(Response<ResponseBody>, impl Future + use<>), Refusal> {
     let (out, parts) = ResponseWriter::new(Codec::Json);
-    let interrupted = match is_write(&head.method, head.uri.path()) {
-        true => || Refusal::new(Code::Unavailable, "the token was revoked meanwhile"),
-        false => bad_token_error,
+    let interrupted: fn() -> Refusal = if is_write(&head.method, head.uri.path()) {
+        || Refusal::new(Code::Unavailable, "the token was revoked meanwhile")
+    } else {
+        bad_token_error
     };
     let work = Box::pin(answer_body(service, head, client, &out.permit, body));
     let (kind, body) = revocation::guard(service, client, interrupted, work).await?;
@@ -69,7 +70,8 @@ async fn answer_body(
     share: &RefCell<MemoryPermit>,
     mut request: RequestBody,
 ) -> Result<(&'static str, Vec<u8>), Refusal> {
-    let (right, path) = (service.request_context(client, share), head.uri.path());
+    let right = service.request_context(client, share);
+    let path = head.uri.path();
     if right.access == Access::None {
         return Err(match client.token {
             None => Refusal::new(Code::Unauthenticated, "this needs a token"),
@@ -79,14 +81,17 @@ async fn answer_body(
     if is_write(&head.method, path) {
         require_write_access(right)?;
     }
-    request.read_to_end().await?.then_some(()).ok_or(Error::TooLong)?;
+
+    if !request.read_to_end().await? {
+        return Err(Error::TooLong.into());
+    }
     if !matches!(path, "/v1/kv/calls" | "/v1/kv/query" | "/v1/kv/renewals") {
         request.check_json_value_count()?;
     }
     let body = &request.unread;
     let mut query = RequestOptions::from_query(head.uri.query().unwrap_or_default())?;
     query.check_key_space_name(&service.space_name)?;
-    let fields = || RequestOptions::from_body(body);
+
     let (schema, document) = match (head.method.as_str(), path) {
         ("GET", "/v1/kv") => ("keys", keys::list(service, right, query).await?),
         ("GET", "/v1/kv/changes") => ("changes", keys::poll_changes(service, right, query).await?),
@@ -110,9 +115,13 @@ async fn answer_body(
         ("POST", _) => {
             query.reject_unknown()?;
             let revision = match path {
-                "/v1/kv/put" => keys::put(service, right, fields()?).await?,
-                "/v1/kv/delete" => keys::delete(service, right, fields()?).await?,
-                "/v1/kv/records" => records::append(service, right, fields()?).await?,
+                "/v1/kv/put" => keys::put(service, right, RequestOptions::from_body(body)?).await?,
+                "/v1/kv/delete" => {
+                    keys::delete(service, right, RequestOptions::from_body(body)?).await?
+                }
+                "/v1/kv/records" => {
+                    records::append(service, right, RequestOptions::from_body(body)?).await?
+                }
                 _ => return Err(no_route_error("POST", path)),
             };
             ("revision", revision)
@@ -131,8 +140,9 @@ fn with_schema(schema: &str, mut object: Vec<u8>) -> Vec<u8> {
 
 fn parse_txn(body: &[u8]) -> Result<TxnRequest, Refusal> {
     let mut options = RequestOptions::from_body(body)?;
-    let (compare, success, failure) =
-        (options.take("compare")?, options.take("success")?, options.take("failure")?);
+    let compare = options.take("compare")?;
+    let success = options.take("success")?;
+    let failure = options.take("failure")?;
     options.reject_unknown()?;
     Ok(TxnRequest {
         compare: compare.unwrap_or_default(),
@@ -166,8 +176,8 @@ async fn answer_gateway(
     }
     check_step_count(body, MessageKind::Query)?;
     let query = Query::decode(body).map_err(invalid_argument_error)?;
-    let (is_watch, mut found) =
-        (!query.watches.is_empty(), run_query(service, right, query).boxed_local());
+    let is_watch = !query.watches.is_empty();
+    let mut found = run_query(service, right, query).boxed_local();
     if is_watch {
         // No changes come without a quorum, so the gateway should watch at another member.
         found = quorum::guard(&*service.space, quorum::no_leader, found).boxed_local();
@@ -258,9 +268,10 @@ pub(crate) fn error_response(refusal: &Refusal) -> Response<ResponseBody> {
         _ => (400, "bad_request", "correct the request"),
     };
     let status = StatusCode::from_u16(status).expect("they are valid");
-    let message = match [quorum::no_leader(), quorum::write_interrupted()].contains(refusal) {
-        true => "too few voters answer for a quorum",
-        false => refusal.message.trim_start_matches("etcdserver: ").trim_start_matches("mvcc: "),
+    let message = if [quorum::no_leader(), quorum::write_interrupted()].contains(refusal) {
+        "too few voters answer for a quorum"
+    } else {
+        refusal.message.trim_start_matches("etcdserver: ").trim_start_matches("mvcc: ")
     };
     let error = json!({ "error": { "code": code, "message": message, "action": action } });
     ResponseBody::full_response(status, JSON, format!("{error}\n").into_bytes())
