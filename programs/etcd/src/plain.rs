@@ -70,16 +70,16 @@ async fn answer_body(
     share: &RefCell<MemoryPermit>,
     mut request: RequestBody,
 ) -> Result<(&'static str, Vec<u8>), Refusal> {
-    let right = service.request_context(client, share);
+    let context = service.request_context(client, share);
     let path = head.uri.path();
-    if right.access == Access::None {
+    if context.access == Access::None {
         return Err(match client.token {
             None => Refusal::new(Code::Unauthenticated, "this needs a token"),
             Some(_) => bad_token_error(),
         });
     }
     if is_write(&head.method, path) {
-        require_write_access(right)?;
+        require_write_access(context)?;
     }
 
     if !request.read_to_end().await? {
@@ -93,9 +93,11 @@ async fn answer_body(
     query.check_key_space_name(&service.space_name)?;
 
     let (schema, document) = match (head.method.as_str(), path) {
-        ("GET", "/v1/kv") => ("keys", keys::list(service, right, query).await?),
-        ("GET", "/v1/kv/changes") => ("changes", keys::poll_changes(service, right, query).await?),
-        ("GET", "/v1/kv/records") => ("appended", records::list(service, right, query).await?),
+        ("GET", "/v1/kv") => ("keys", keys::list(service, context, query).await?),
+        ("GET", "/v1/kv/changes") => {
+            ("changes", keys::poll_changes(service, context, query).await?)
+        }
+        ("GET", "/v1/kv/records") => ("appended", records::list(service, context, query).await?),
         ("GET", "/v1/kv/epoch") => {
             query.reject_unknown()?;
             let mut epoch = json!(with_timeout(service.space.epoch()).await?);
@@ -104,23 +106,25 @@ async fn answer_body(
         }
         ("POST", "/v1/kv/calls" | "/v1/kv/query" | "/v1/kv/renewals") => {
             query.reject_unknown()?;
-            return Ok((BYTES, answer_gateway(service, right, path, body).await?));
+            return Ok((BYTES, answer_gateway(service, context, path, body).await?));
         }
         ("POST", "/v1/kv/txn") => {
             query.reject_unknown()?;
             let mut text = Vec::new();
-            service.txn(right, parse_txn(body)?).await?.write_json(&mut text);
+            service.txn(context, parse_txn(body)?).await?.write_json(&mut text);
             return Ok((JSON, with_schema("txn", text)));
         }
         ("POST", _) => {
             query.reject_unknown()?;
             let revision = match path {
-                "/v1/kv/put" => keys::put(service, right, RequestOptions::from_body(body)?).await?,
+                "/v1/kv/put" => {
+                    keys::put(service, context, RequestOptions::from_body(body)?).await?
+                }
                 "/v1/kv/delete" => {
-                    keys::delete(service, right, RequestOptions::from_body(body)?).await?
+                    keys::delete(service, context, RequestOptions::from_body(body)?).await?
                 }
                 "/v1/kv/records" => {
-                    records::append(service, right, RequestOptions::from_body(body)?).await?
+                    records::append(service, context, RequestOptions::from_body(body)?).await?
                 }
                 _ => return Err(no_route_error("POST", path)),
             };
@@ -153,7 +157,7 @@ fn parse_txn(body: &[u8]) -> Result<TxnRequest, Refusal> {
 
 async fn answer_gateway(
     service: &Service,
-    right: RequestContext<'_>,
+    context: RequestContext<'_>,
     path: &str,
     body: &[u8],
 ) -> Result<Vec<u8>, Refusal> {
@@ -177,7 +181,7 @@ async fn answer_gateway(
     check_step_count(body, MessageKind::Query)?;
     let query = Query::decode(body).map_err(invalid_argument_error)?;
     let is_watch = !query.watches.is_empty();
-    let mut found = run_query(service, right, query).boxed_local();
+    let mut found = run_query(service, context, query).boxed_local();
     if is_watch {
         // No changes come without a quorum, so the gateway should watch at another member.
         found = quorum::guard(&*service.space, quorum::no_leader, found).boxed_local();
@@ -203,15 +207,15 @@ fn no_route_error(method: &str, path: &str) -> Refusal {
 /// Runs a query. One that waits for changes returns an empty result after `LONG_POLL_TIMEOUT`.
 async fn run_query(
     service: &Service,
-    right: RequestContext<'_>,
+    context: RequestContext<'_>,
     query: Query,
 ) -> Result<Found, Refusal> {
     if query.watches.is_empty() {
-        return service.read_within(right.permit, query, FORWARDED_ANSWER_BYTES_MAX).await;
+        return service.read_within(context.permit, query, FORWARDED_ANSWER_BYTES_MAX).await;
     }
     let read = service.space.query_within(query, FORWARDED_ANSWER_BYTES_MAX);
     let (found, share) = timeout(LONG_POLL_TIMEOUT, read).await.transpose()?.unwrap_or_default();
-    right.permit.replace(share);
+    context.permit.replace(share);
     Ok(found)
 }
 

@@ -68,7 +68,9 @@ impl Queues<'_> {
             QueueMethod::Leader => {
                 let QueueRequest { name, .. } = requests.read_unary().await?;
                 let leader = self.find(queue_end(&name, SortOrder::Ascend)).await?;
-                leader.kv.as_ref().ok_or_else(|| error("election: no leader"))?;
+                if leader.kv.is_none() {
+                    return Err(error("election: no leader"));
+                }
                 out.send_unary(&leader).await
             }
             QueueMethod::Observe => {
@@ -95,10 +97,15 @@ impl Queues<'_> {
         let again = vec![put_if_other(&own, &value), get(&own.key)];
         let joined = self.if_created_at(&own, put(&own, value), again).await;
         // etcd's service is a client of its own store, and loses the code of a missing lease.
-        let mut joined = joined
-            .map_err(|it| if it.status() == Code::NotFound { error(&it.message) } else { it })?;
-        let present = joined.responses.pop().and_then(|it| it.response_range?.kvs.pop());
-        own.rev = present.map_or(revision(&joined.header), |it| it.create_revision);
+        let mut joined = match joined {
+            Err(refusal) if refusal.status() == Code::NotFound => {
+                return Err(error(&refusal.message));
+            }
+            joined => joined?,
+        };
+        let present =
+            joined.responses.pop().and_then(|response| response.response_range?.kvs.pop());
+        own.rev = present.map_or(revision(&joined.header), |kv| kv.create_revision);
 
         let first =
             quorum::guard(&*self.service.space, quorum::no_leader, self.wait_for_turn(&own));
@@ -126,7 +133,7 @@ impl Queues<'_> {
                 .await?;
         }
         match self.find(RangeRequest { key: own.key.clone(), ..RangeRequest::default() }).await? {
-            LeaderResponse { header, kv: Some(it) } if it.create_revision == own.rev => Ok(header),
+            LeaderResponse { header, kv: Some(kv) } if kv.create_revision == own.rev => Ok(header),
             LeaderResponse { .. } => Err(error("mutex: session is expired")),
         }
     }
@@ -134,12 +141,14 @@ impl Queues<'_> {
     /// Sends each leader and each value that it proclaims, in order.
     async fn observe(&self, name: &[u8]) -> Result<(), Refusal> {
         let first = queue_end(name, SortOrder::Ascend);
-        let (key, range_end) = (first.key.clone(), first.range_end.clone());
+        let key = first.key.clone();
+        let range_end = first.range_end.clone();
         let mut watch = WatchCreateRequest { key, range_end, ..Default::default() };
-        let (mut last_sent, mut events) = (None, Vec::new());
+        let mut last_sent = None;
+        let mut events: Vec<Event> = Vec::new();
         loop {
             // Without events, at the start and after a compaction, the newest revision is read.
-            let changed = events.iter().filter_map(|it: &Event| Some(it.kv.as_ref()?.mod_revision));
+            let changed = events.iter().filter_map(|event| Some(event.kv.as_ref()?.mod_revision));
             for at in changed.chain(events.is_empty().then_some(0)) {
                 let read = RangeRequest { revision: at, serializable: at > 0, ..first.clone() };
                 let leader = self.find(read).await?;
@@ -182,7 +191,8 @@ impl Queues<'_> {
         step: RequestOp,
         failure: Vec<RequestOp>,
     ) -> Result<TxnResponse, Refusal> {
-        let (target, key) = (CompareTarget::Create.into(), own.key.clone());
+        let target = CompareTarget::Create.into();
+        let key = own.key.clone();
         let compare = vec![Compare { target, key, create_revision: own.rev, ..Compare::default() }];
         self.service.txn(self.context, TxnRequest { compare, success: vec![step], failure }).await
     }
@@ -213,7 +223,8 @@ fn put(own: &LeaderKey, value: Vec<u8>) -> RequestOp {
 }
 
 fn put_if_other(own: &LeaderKey, value: &[u8]) -> RequestOp {
-    let (target, key) = (CompareTarget::Value.into(), own.key.clone());
+    let target = CompareTarget::Value.into();
+    let key = own.key.clone();
     let compare = vec![Compare { target, key, value: value.to_vec(), ..Compare::default() }];
     let txn = TxnRequest { compare, success: Vec::new(), failure: vec![put(own, value.to_vec())] };
     RequestOp { request_txn: Some(txn), ..RequestOp::default() }
@@ -225,7 +236,7 @@ fn delete(key: Vec<u8>) -> RequestOp {
 }
 
 fn revision(header: &Option<ResponseHeader>) -> i64 {
-    header.as_ref().map_or(0, |it| it.revision)
+    header.as_ref().map_or(0, |header| header.revision)
 }
 
 fn error(message: &str) -> Refusal {

@@ -38,7 +38,10 @@ pub(crate) async fn check(space: &dyn Backend) -> Result<(), Refusal> {
         return Ok(quorum.check().await?);
     }
     let read = timeout(CHECK_TIMEOUT, space.query(Query { fresh: true, ..Query::default() })).await;
-    read.ok_or_else(|| Refusal::new(Code::Unavailable, "no member answers in time"))?.map(drop)
+    match read {
+        Some(found) => found.map(drop),
+        None => Err(Refusal::new(Code::Unavailable, "no member answers in time")),
+    }
 }
 
 /// Fails at once if the quorum was lost and is not back.

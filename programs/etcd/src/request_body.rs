@@ -90,12 +90,15 @@ impl RequestBody {
                 return Ok(true);
             }
         }
-        let left = self.incoming.size_hint().exact();
-        let length = left.map(|it| it.saturating_add(self.unread.len() as u64));
-        let length = length.map_or(Some(REQUEST_BYTES_MAX), |it| usize::try_from(it).ok());
-        let result = match length.filter(|it| *it <= REQUEST_BYTES_MAX) {
-            Some(length) => self.read_large(length + 1).await.map(|()| self.unread.len() <= length),
-            None => Ok(false),
+        let length = match self.incoming.size_hint().exact() {
+            Some(left) => usize::try_from(left.saturating_add(self.unread.len() as u64)).ok(),
+            None => Some(REQUEST_BYTES_MAX),
+        };
+        let result = match length {
+            Some(length) if length <= REQUEST_BYTES_MAX => {
+                self.read_large(length + 1).await.map(|()| self.unread.len() <= length)
+            }
+            Some(_) | None => Ok(false),
         };
         if result != Ok(true) {
             self.discard().await;
@@ -105,22 +108,30 @@ impl RequestBody {
 
     /// Waits for a permit, and reads until `unread` has `bytes` or the body ends.
     pub(crate) async fn read_large(&mut self, bytes: usize) -> Result<(), Refusal> {
-        let busy = || Refusal::with_etcd_prefix(Code::ResourceExhausted, "too many requests");
-        self.permit = self.memory.reserve(bytes).await.ok_or_else(busy)?;
+        let Some(permit) = self.memory.reserve(bytes).await else {
+            return Err(Refusal::with_etcd_prefix(Code::ResourceExhausted, "too many requests"));
+        };
+        self.permit = permit;
         self.unread.reserve_exact(bytes.saturating_sub(self.unread.len()));
-        let slow = || Refusal::new(Code::Unavailable, "the client sends its request too slowly");
         let read = async {
-            while self.unread.len() < bytes
-                && timeout(STALL_TIMEOUT, self.read_more()).await.ok_or_else(slow)??
-            {}
+            while self.unread.len() < bytes {
+                let has_more = timeout(STALL_TIMEOUT, self.read_more())
+                    .await
+                    .ok_or_else(slow_client_error)??;
+                if !has_more {
+                    break;
+                }
+            }
             Ok(())
         };
-        timeout(UPLOAD_TIMEOUT, read).await.ok_or_else(slow)?
+        timeout(UPLOAD_TIMEOUT, read).await.ok_or_else(slow_client_error)?
     }
 
     /// Refuses a JSON text in `unread` that would take too much memory once it is parsed.
     pub(crate) fn check_json_value_count(&self) -> Result<(), Refusal> {
-        let (mut values, mut is_in_string, mut is_escaped) = (0, false, false);
+        let mut values = 0;
+        let mut is_in_string = false;
+        let mut is_escaped = false;
         for byte in &self.unread {
             match byte {
                 _ if is_escaped => is_escaped = false,
@@ -131,15 +142,22 @@ impl RequestBody {
                 _ => {}
             }
         }
-        let too_many = "too many operations in txn request";
-        let refusal = || Refusal::with_etcd_prefix(Code::InvalidArgument, too_many);
-        (values <= JSON_VALUES_MAX).then_some(()).ok_or_else(refusal)
+        if values > JSON_VALUES_MAX {
+            let message = "too many operations in txn request";
+            return Err(Refusal::with_etcd_prefix(Code::InvalidArgument, message));
+        }
+        Ok(())
     }
 
     /// Throws the body away. A client of HTTP/1 reads our refusal only after it has sent all.
     async fn discard(&mut self) {
-        (self.unread, self.permit) = Default::default();
+        self.unread = Vec::new();
+        self.permit = MemoryPermit::default();
         timeout(STALL_TIMEOUT, async { while let Some(Ok(_)) = self.incoming.frame().await {} })
             .await;
     }
+}
+
+fn slow_client_error() -> Refusal {
+    Refusal::new(Code::Unavailable, "the client sends its request too slowly")
 }

@@ -29,14 +29,14 @@ pub(crate) async fn guard<T>(
     if client.token.is_none() {
         return work.await;
     }
-    let (mut earlier, mut ticks) = (Access::None, Timer::interval(IDLE_CHECK_INTERVAL));
+    let mut earlier = Access::None;
+    let mut ticks = Timer::interval(IDLE_CHECK_INTERVAL);
     let revoked = poll_fn(|context| {
         while ticks.poll_next(context).is_ready() {}
         let access = service.access_level(client);
-        match access < std::mem::replace(&mut earlier, access) {
-            true => Poll::Ready(Err(interrupted())),
-            false => Poll::Pending,
-        }
+        let has_lost_access = access < earlier;
+        earlier = access;
+        if has_lost_access { Poll::Ready(Err(interrupted())) } else { Poll::Pending }
     });
     revoked.or(work).await
 }

@@ -132,7 +132,7 @@ pub async fn serve_with_limits(
     });
     let socket = listeners.socket.map(|socket| {
         let next = async move || Ok(socket.accept().await?.0);
-        let serve = |it, tasks| answer_http1(it, None, tasks);
+        let serve = |stream, tasks| answer_http1(stream, None, tasks);
         executor.spawn(accept(SOCKET_CONNECTIONS_MAX, next, serve, tasks.clone()))
     });
     let why = executor.run(tasks.service.space.run()).await;
@@ -154,8 +154,10 @@ async fn accept<S: 'static, F: Future<Output = ConnectionResult> + 'static>(
             }
         }
     };
-    let warn = |error| log::warn!("the store accepts no connection: {error}");
-    accept_or_refuse(tasks.executor.clone(), connections_max, next, serve, warn).await
+    accept_or_refuse(tasks.executor.clone(), connections_max, next, serve, |error| {
+        log::warn!("the store accepts no connection: {error}");
+    })
+    .await
 }
 
 async fn serve_tcp(stream: TcpStream, tasks: ServerContext) -> ConnectionResult {
@@ -193,8 +195,9 @@ async fn answer_http1(
     let tasks = ServerContext { http1_connection: Some(connection), ..tasks };
     let respond = async |request| respond(request, ends, tasks.clone()).await;
     // Without `writev`, hyper copies each chunk into a buffer that no permit covers.
-    let serve =
-        async { Ok(serve_http1(stream, 3 * CLIENT_TIMEOUT, |it| it.writev(true), respond).await?) };
+    let serve = async {
+        Ok(serve_http1(stream, 3 * CLIENT_TIMEOUT, |builder| builder.writev(true), respond).await?)
+    };
     serve.or(async { closed.recv().await.map_err(|_| "the client does not read".into()) }).await
 }
 
@@ -203,7 +206,8 @@ async fn respond(
     ends: ClientAndLocalAddress,
     tasks: ServerContext,
 ) -> Response<ResponseBody> {
-    let ((head, body), permit) = (request.into_parts(), tasks.call_permits.try_acquire_arc());
+    let (head, body) = request.into_parts();
+    let permit = tasks.call_permits.try_acquire_arc();
     let body = RequestBody::new(body, Rc::clone(&tasks.request_memory));
     let is_plain = head.uri.path().starts_with("/v1/");
     let admitted = match permit {
@@ -226,12 +230,10 @@ async fn respond(
     if is_plain {
         let answer = async {
             let _permit = admitted?;
-            let answer =
-                plain::answer(&tasks.service, &head, identify_client(&head, ends), body).await;
-            answer.map(|(response, sending)| {
-                tasks.execute(sending);
-                response
-            })
+            let client = identify_client(&head, ends);
+            let (response, sending) = plain::answer(&tasks.service, &head, client, body).await?;
+            tasks.execute(sending);
+            Ok::<_, Refusal>(response)
         };
         return answer.await.unwrap_or_else(|refusal| plain::error_response(&refusal));
     }
@@ -256,12 +258,13 @@ async fn start_call(
     let is_grpc = head
         .headers
         .get(CONTENT_TYPE)
-        .is_some_and(|it| it.as_bytes().starts_with(b"application/grpc"));
+        .is_some_and(|content_type| content_type.as_bytes().starts_with(b"application/grpc"));
     let codec = if is_grpc { Codec::Grpc } else { Codec::Json };
-    let ((mut responses, parts), service) = (ResponseWriter::new(codec), Rc::clone(&tasks.service));
+    let (mut responses, parts) = ResponseWriter::new(codec);
+    let service = Rc::clone(&tasks.service);
     responses.watchdog = tasks.http1_connection.clone().map(Watchdog::new);
     // A client of gRPC cancels its call itself.
-    responses.timeout = requested_timeout(&head).filter(|_| !is_grpc);
+    responses.timeout = if is_grpc { None } else { requested_timeout(&head) };
     let is_stream = head.method == Method::POST
         && method::Method::from_path(head.uri.path()).is_ok_and(method::Method::is_stream);
     let unimplemented_status = unimplemented_status(&head);
@@ -270,10 +273,12 @@ async fn start_call(
         let work = async {
             let _permit = admitted?;
             if head.method != Method::POST {
-                let message = "this port takes POST, and GET /version, /health, /livez and /readyz; metrics are on the node's HTTP port";
+                let message = "this port takes POST, and GET /version, /health, /livez and \
+                               /readyz; metrics are on the node's HTTP port";
                 return Err(Refusal::new(Code::Unimplemented, message));
             }
-            let (client, requests) = (identify_client(&head, ends), RequestReader::new(codec, body));
+            let client = identify_client(&head, ends);
+            let requests = RequestReader::new(codec, body);
             service.answer(head.uri.path(), client, watches_max, requests, &responses).await
         };
         let outcome = work.await;
@@ -310,24 +315,30 @@ fn requested_timeout(head: &Head) -> Option<Duration> {
         "n" => Duration::from_nanos(1),
         _ => return None,
     };
-    unit.checked_mul(count.parse().ok()?).filter(|it| !it.is_zero())
+    unit.checked_mul(count.parse().ok()?).filter(|duration| !duration.is_zero())
 }
 
 fn identify_client(head: &Head, ends: ClientAndLocalAddress) -> Client<'_> {
-    let text = |name: &str| head.headers.get(name)?.to_str().ok();
     let token = ["token", "grpc-metadata-token", "authorization"]
         .into_iter()
-        .find_map(text)
-        .map(|it| it.trim_start_matches("Bearer "));
+        .find_map(|name| header_text(head, name))
+        .map(|token| token.trim_start_matches("Bearer "));
     // Guards trust loopback. So a client behind a proxy on this machine is shown to them without an
     // address.
-    let is_proxied = |ip: IpAddr| ip.is_loopback() && !RequestSender::new(head).is_local(ip);
-    let ends =
-        ends.map(|(ip, own)| (if is_proxied(ip) { Ipv4Addr::UNSPECIFIED.into() } else { ip }, own));
+    let ends = ends.map(|(ip, own)| {
+        let is_proxied = ip.is_loopback() && !RequestSender::new(head).is_local(ip);
+        (if is_proxied { Ipv4Addr::UNSPECIFIED.into() } else { ip }, own)
+    });
     // etcd's JSON gateway takes gRPC's metadata under a prefix.
-    let requires_leader =
-        text("hasleader").or_else(|| text("grpc-metadata-hasleader")) == Some("true");
-    let idempotency_key = text("idempotency-key");
-    let tls_host = text("x-forwarded-host").filter(|_| text("x-forwarded-proto") == Some("https"));
+    let has_leader =
+        header_text(head, "hasleader").or_else(|| header_text(head, "grpc-metadata-hasleader"));
+    let requires_leader = has_leader == Some("true");
+    let idempotency_key = header_text(head, "idempotency-key");
+    let is_tls = header_text(head, "x-forwarded-proto") == Some("https");
+    let tls_host = if is_tls { header_text(head, "x-forwarded-host") } else { None };
     Client { remote_and_local_address: ends, tls_host, token, idempotency_key, requires_leader }
+}
+
+fn header_text<'a>(head: &'a Head, name: &str) -> Option<&'a str> {
+    head.headers.get(name)?.to_str().ok()
 }

@@ -111,7 +111,7 @@ impl Service {
                 let step = RequestOp { request_delete_range, ..RequestOp::default() };
                 let TxnResponse { header, mut responses, .. } =
                     self.txn(context, step.into()).await?;
-                let deleted = responses.pop().and_then(|it| it.response_delete_range);
+                let deleted = responses.pop().and_then(|response| response.response_delete_range);
                 out.send_unary(&DeleteRangeResponse { header, ..deleted.unwrap_or_default() }).await
             }
             KvMethod::Put => {
@@ -141,7 +141,7 @@ impl Service {
     ) -> Result<RangeResponse, Refusal> {
         let step = RequestOp { request_range: Some(request), ..RequestOp::default() };
         let TxnResponse { header, mut responses, .. } = self.txn(context, step.into()).await?;
-        let found = responses.pop().and_then(|it| it.response_range);
+        let found = responses.pop().and_then(|response| response.response_range);
         Ok(RangeResponse { header, ..found.unwrap_or_default() })
     }
 
@@ -151,24 +151,18 @@ impl Service {
         txn: TxnRequest,
     ) -> Result<TxnResponse, Refusal> {
         kv::check(&txn)?;
-        let is_serializable =
-            |step: &RequestOp| step.request_range.as_ref().is_some_and(|it| it.serializable);
         let mut steps = txn.success.iter().chain(&txn.failure).peekable();
-        let fresh = steps.peek().is_none() || !steps.all(is_serializable);
-        let done: TxnResponse = match kv::is_read_only(&txn) {
-            true => self
-                .read(context.permit, Query { fresh, txn: Some(txn), ..Query::default() })
-                .await?
-                .txn
-                .unwrap_or_default(),
-            false => {
-                require_write_access(context)?;
-                // Unlike a read, a write cannot be tried with a small memory budget first.
-                if kv::may_return_many_keys(&txn) {
-                    context.permit.replace(with_timeout(self.space.large_write_permit()).await?);
-                }
-                self.call(context, Command { txn: Some(txn), ..Command::default() }).await?
+        let fresh = steps.peek().is_none() || !steps.all(is_serializable_read);
+        let done: TxnResponse = if kv::is_read_only(&txn) {
+            let query = Query { fresh, txn: Some(txn), ..Query::default() };
+            self.read(context.permit, query).await?.txn.unwrap_or_default()
+        } else {
+            require_write_access(context)?;
+            // Unlike a read, a write cannot be tried with a small memory budget first.
+            if kv::may_return_many_keys(&txn) {
+                context.permit.replace(with_timeout(self.space.large_write_permit()).await?);
             }
+            self.call(context, Command { txn: Some(txn), ..Command::default() }).await?
         };
         Ok(TxnResponse { header: self.response_header(done.header), ..done })
     }
@@ -181,16 +175,12 @@ impl Service {
         out: &ResponseWriter,
     ) -> Result<(), Refusal> {
         let mut command = Command::default();
-        let with_header = |done: LeaseResponse| LeaseResponse {
-            header: self.response_header(done.header),
-            ..done
-        };
         match method {
             LeaseMethod::Grant => {
                 let asked: LeaseGrantRequest = requests.read_unary().await?;
                 let id = if asked.id == 0 { random_lease_id() } else { asked.id };
                 command.grant = Some(LeaseGrantRequest { id, ..asked });
-                out.send_unary(&with_header(self.call(context, command).await?)).await
+                out.send_unary(&self.call_on_lease(context, command).await?).await
             }
             LeaseMethod::Revoke => {
                 command.revoke = Some(requests.read_unary().await?);
@@ -198,13 +188,11 @@ impl Service {
                 out.send_unary(&HeaderResponse { header: self.response_header(done.header) }).await
             }
             LeaseMethod::KeepAlive => {
-                let renew = async |id| {
+                keep_alive::run(requests, out, async |id| {
                     let keep_alive = Some(LeaseRequest { id, keys: false });
-                    Ok(with_header(
-                        self.call(context, Command { keep_alive, ..Command::default() }).await?,
-                    ))
-                };
-                keep_alive::run(requests, out, renew).await
+                    self.call_on_lease(context, Command { keep_alive, ..Command::default() }).await
+                })
+                .await
             }
             LeaseMethod::TimeToLive => {
                 let time_to_live = Some(requests.read_unary().await?);
@@ -222,6 +210,16 @@ impl Service {
                 out.send_unary(&found).await
             }
         }
+    }
+
+    /// Grants or renews a lease, and returns the response with this server's header.
+    async fn call_on_lease(
+        &self,
+        context: RequestContext<'_>,
+        command: Command,
+    ) -> Result<LeaseResponse, Refusal> {
+        let done: LeaseResponse = self.call(context, command).await?;
+        Ok(LeaseResponse { header: self.response_header(done.header), ..done })
     }
 
     /// Answers a login. The password must be an access token, and the user name is ignored.
@@ -244,11 +242,11 @@ impl Service {
 
     pub(crate) async fn call<M: WireMessage>(
         &self,
-        right: RequestContext<'_>,
+        context: RequestContext<'_>,
         command: Command,
     ) -> Result<M, Refusal> {
-        require_write_access(right)?;
-        let call = self.space.call(&command, right.idempotency_key);
+        require_write_access(context)?;
+        let call = self.space.call(&command, context.idempotency_key);
         decode(&self.write(command.encoded_len(), call).await?)
     }
 
@@ -277,7 +275,8 @@ impl Service {
         query: Query,
         encoded_bytes: usize,
     ) -> Result<Found, Refusal> {
-        let (is_fresh, mut read) = (query.fresh, self.space.query_within(query, encoded_bytes));
+        let is_fresh = query.fresh;
+        let mut read = self.space.query_within(query, encoded_bytes);
         if is_fresh {
             read = Box::pin(quorum::guard(&*self.space, quorum::no_leader, read));
         }
@@ -299,10 +298,15 @@ impl Service {
     }
 }
 
-pub(crate) fn require_write_access(right: RequestContext<'_>) -> Result<(), Refusal> {
-    (right.access == Access::Write)
-        .then_some(())
-        .ok_or_else(|| Refusal::with_etcd_prefix(Code::PermissionDenied, "permission denied"))
+pub(crate) fn require_write_access(context: RequestContext<'_>) -> Result<(), Refusal> {
+    if context.access != Access::Write {
+        return Err(Refusal::with_etcd_prefix(Code::PermissionDenied, "permission denied"));
+    }
+    Ok(())
+}
+
+fn is_serializable_read(step: &RequestOp) -> bool {
+    step.request_range.as_ref().is_some_and(|range| range.serializable)
 }
 
 pub(crate) async fn with_timeout<T>(
@@ -315,8 +319,10 @@ async fn with_timeout_of<T>(
     time: Duration,
     work: impl Future<Output = Result<T, Refusal>>,
 ) -> Result<T, Refusal> {
-    let late = || Err(Refusal::with_etcd_prefix(Code::Unavailable, "request timed out"));
-    hypernode_http::timeout(time, work).await.unwrap_or_else(late)
+    match hypernode_http::timeout(time, work).await {
+        Some(result) => result,
+        None => Err(Refusal::with_etcd_prefix(Code::Unavailable, "request timed out")),
+    }
 }
 
 fn decode<M: WireMessage>(bytes: &[u8]) -> Result<M, Refusal> {

@@ -60,15 +60,23 @@ pub(crate) async fn run(
     mut requests: RequestReader,
     out: &ResponseWriter,
 ) -> Result<(), Refusal> {
-    let (watches, read) = (BTreeMap::new(), None);
-    let mut stream =
-        WatchStream { service, out, watches, watches_max, next_id: 0, owes_progress: false, read };
-    let (mut progress, mut is_client_sending) = (Timer::interval(PROGRESS_INTERVAL), true);
+    let mut stream = WatchStream {
+        service,
+        out,
+        watches: BTreeMap::new(),
+        watches_max,
+        next_id: 0,
+        owes_progress: false,
+        read: None,
+    };
+    let mut progress = Timer::interval(PROGRESS_INTERVAL);
+    let mut is_client_sending = true;
     loop {
         let asked = async {
-            match is_client_sending {
-                true => requests.next().await.map(Wakeup::Request),
-                false => pending().await,
+            if is_client_sending {
+                requests.next().await.map(Wakeup::Request)
+            } else {
+                pending().await
             }
         };
         let progress_tick = async {
@@ -91,7 +99,7 @@ impl WatchStream<'_> {
             return pending().await;
         }
         let read = self.read.get_or_insert_with(|| {
-            let watches = self.watches.values().map(|it| it.query.clone()).collect();
+            let watches = self.watches.values().map(|watch| watch.query.clone()).collect();
             self.service.space.query_with_share(Query { watches, ..Query::default() })
         });
         let changes = read.await;
@@ -113,7 +121,8 @@ impl WatchStream<'_> {
                 self.send(revision, response).await?;
             }
         } else if request.progress_request.is_some() {
-            self.owes_progress = self.watches.values().all(|it| it.first_revision <= revision);
+            self.owes_progress =
+                self.watches.values().all(|watch| watch.first_revision <= revision);
         }
         self.send_owed_progress(revision).await
     }
@@ -140,7 +149,8 @@ impl WatchStream<'_> {
             while self.watches.contains_key(&self.next_id) {
                 self.next_id += 1;
             }
-            (watch_id, self.next_id) = (self.next_id, self.next_id + 1);
+            watch_id = self.next_id;
+            self.next_id += 1;
         }
         let query = WatchCreateRequest {
             key,
@@ -182,7 +192,8 @@ impl WatchStream<'_> {
     /// ones. etcd drops a request that comes while a watch is behind. Under steady writes ours are
     /// nearly always a little behind, so we answer when they have caught up.
     async fn send_owed_progress(&mut self, revision: i64) -> Result<(), Refusal> {
-        if !self.owes_progress || !self.watches.values().all(|it| it.is_exactly_at(revision)) {
+        if !self.owes_progress || !self.watches.values().all(|watch| watch.is_exactly_at(revision))
+        {
             return Ok(());
         }
         self.owes_progress = false;
@@ -209,12 +220,14 @@ impl WatchStream<'_> {
         while let Some(first) = rest.next() {
             let mut bytes = first.encoded_len();
             let mut events = vec![first];
-            while let Some(next) = rest.next_if(|it| bytes + it.encoded_len() < FRAGMENT_BYTES_MAX)
+            while let Some(next) =
+                rest.next_if(|event| bytes + event.encoded_len() < FRAGMENT_BYTES_MAX)
             {
                 bytes += next.encoded_len();
                 events.push(next);
             }
-            let (header, fragment) = (self.header(revision), rest.peek().is_some());
+            let header = self.header(revision);
+            let fragment = rest.peek().is_some();
             self.out.send_streamed(&WatchFragment { header, watch_id, fragment, events }).await?;
         }
         Ok(())

@@ -121,11 +121,13 @@ impl RequestReader {
             if self.body.unread.len() > STREAMED_MESSAGE_BYTES_MAX {
                 return Err(hypernode_runner::Error::TooLong.into());
             }
-            match self.body.read_more().await? {
-                true => {}
-                false if is_lenient || self.body.unread.trim_ascii().is_empty() => return Ok(None),
-                false => return Err(invalid_argument_error("the request is cut off")),
+            if self.body.read_more().await? {
+                continue;
             }
+            if is_lenient || self.body.unread.trim_ascii().is_empty() {
+                return Ok(None);
+            }
+            return Err(invalid_argument_error("the request is cut off"));
         }
     }
 
@@ -149,10 +151,10 @@ impl RequestReader {
     async fn buffer_unary(&mut self) -> Result<(), Refusal> {
         let body = &mut self.body;
         if self.codec == Codec::Json {
-            return match body.read_to_end().await? {
-                true => body.check_json_value_count(),
-                false => Err(message_too_large_error(format_args!("over {MESSAGE_BYTES_MAX}"))),
-            };
+            if !body.read_to_end().await? {
+                return Err(message_too_large_error(format_args!("over {MESSAGE_BYTES_MAX}")));
+            }
+            return body.check_json_value_count();
         }
         loop {
             let length = body.unread.first_chunk::<GRPC_PREFIX_BYTES>();
@@ -164,8 +166,10 @@ impl RequestReader {
                     return body.read_large(GRPC_PREFIX_BYTES + length).await;
                 }
                 Some(length) if body.unread.len() >= GRPC_PREFIX_BYTES + length => return Ok(()),
-                Some(_) | None if !body.read_more().await? => return Ok(()),
                 Some(_) | None => {}
+            }
+            if !body.read_more().await? {
+                return Ok(());
             }
         }
     }
@@ -174,10 +178,11 @@ impl RequestReader {
         let message: M = self.next().await?.unwrap_or_default();
         self.body.unread = Vec::new();
         // etcd turns JSON into a gRPC message, which has the same limit as any other.
-        match message.encoded_len() {
-            length if length > MESSAGE_BYTES_MAX => Err(message_too_large_error(length)),
-            _ => Ok(message),
+        let length = message.encoded_len();
+        if length > MESSAGE_BYTES_MAX {
+            return Err(message_too_large_error(length));
         }
+        Ok(message)
     }
 
     /// Decodes the first buffered message and returns it with its length, or `None` if incomplete.
@@ -187,10 +192,10 @@ impl RequestReader {
                 serde_json::Deserializer::from_slice(&self.body.unread).into_iter::<Value>();
             return match values.next() {
                 Some(Ok(Value::Null)) => Ok(Some((M::default(), values.byte_offset()))),
-                Some(Ok(value)) => Ok(Some((
-                    M::from_json(&value).map_err(invalid_argument_error)?,
-                    values.byte_offset(),
-                ))),
+                Some(Ok(value)) => {
+                    let message = M::from_json(&value).map_err(invalid_argument_error)?;
+                    Ok(Some((message, values.byte_offset())))
+                }
                 Some(Err(error)) if !error.is_eof() => Err(invalid_argument_error(error)),
                 Some(Err(_)) | None => Ok(None),
             };
@@ -204,10 +209,8 @@ impl RequestReader {
             return Err(Refusal::new(Code::Unimplemented, "compression is not supported"));
         }
         let Some(bytes) = rest.get(..u32::from_be_bytes(length) as usize) else { return Ok(None) };
-        Ok(Some((
-            M::decode(bytes).map_err(invalid_argument_error)?,
-            GRPC_PREFIX_BYTES + bytes.len(),
-        )))
+        let message = M::decode(bytes).map_err(invalid_argument_error)?;
+        Ok(Some((message, GRPC_PREFIX_BYTES + bytes.len())))
     }
 }
 
@@ -275,14 +278,13 @@ impl ResponseWriter {
 
     /// Sends raw bytes. While a memory permit is held, a client that reads too slowly times out.
     pub(crate) async fn send_bytes(&self, bytes: Vec<u8>) -> Result<(), Refusal> {
-        let send = async |bytes: Chunk| {
-            self.body_sender.send(Ok(Frame::data(bytes))).await.map_err(|_| client_disconnected())
-        };
         if !self.permit.borrow().is_reserved() {
-            return send(bytes.into()).await;
+            return self.send_chunk(bytes.into()).await;
         }
         if let Some(watchdog) = &self.watchdog {
-            return zip(send(watchdog.watch(bytes)), watchdog.wait_until_written()).await.0;
+            let (sent, ()) =
+                zip(self.send_chunk(watchdog.watch(bytes)), watchdog.wait_until_written()).await;
+            return sent;
         }
         let mut deadline = Timer::after(ANSWER_TIMEOUT);
         for piece in bytes.chunks(ANSWER_CHUNK_BYTES) {
@@ -291,9 +293,13 @@ impl ResponseWriter {
                 Err(Refusal::new(Code::Unavailable, "the client does not read its answer"))
             };
             // A slice would keep all of the answer in memory.
-            send(piece.to_vec().into()).or(stalled).await?;
+            self.send_chunk(piece.to_vec().into()).or(stalled).await?;
         }
         Ok(())
+    }
+
+    async fn send_chunk(&self, chunk: Chunk) -> Result<(), Refusal> {
+        self.body_sender.send(Ok(Frame::data(chunk))).await.map_err(|_| client_disconnected())
     }
 }
 
@@ -304,7 +310,8 @@ impl ResponseBody {
         content_type: &'static str,
         body: Vec<u8>,
     ) -> Response<ResponseBody> {
-        let (length, (_, parts)) = (body.len(), ResponseWriter::new(Codec::Json));
+        let length = body.len();
+        let (_, parts) = ResponseWriter::new(Codec::Json);
         let first = Some(Frame::data(body.into()));
         ResponseBody { first, ..parts }.into_sized_response(status, content_type, length)
     }
@@ -332,28 +339,36 @@ impl ResponseBody {
         has_whole_messages: bool,
     ) -> Response<ResponseBody> {
         let first = self.rest.recv().await.ok();
-        let refusal = first.as_ref().and_then(|it| it.as_ref().err());
+        let refusal = first.as_ref().and_then(|part| part.as_ref().err());
         // etcd refuses a malformed request before the stream begins.
         self.nests_errors =
-            is_stream && refusal.is_none_or(|it| it.status() != Code::InvalidArgument);
+            is_stream && refusal.is_none_or(|refusal| refusal.status() != Code::InvalidArgument);
         let (status, content_type) = match self.codec {
             Codec::Grpc => (StatusCode::OK, "application/grpc"),
-            Codec::Json => {
-                (refusal.map_or(StatusCode::OK, |it| http_status(it.status())), "application/json")
-            }
+            Codec::Json => (
+                refusal.map_or(StatusCode::OK, |refusal| http_status(refusal.status())),
+                "application/json",
+            ),
         };
+
         let mut headers = HeaderMap::new();
-        match refusal.filter(|_| self.codec == Codec::Grpc) {
-            Some(refusal) => (headers, _) = (grpc_status(refusal), self.rest.close()),
-            None => self.first = first.map(|part| self.to_frame(part)),
+        if self.codec == Codec::Grpc
+            && let Some(refusal) = refusal
+        {
+            headers = grpc_status(refusal);
+            self.rest.close();
+        } else {
+            self.first = first.map(|part| self.to_frame(part));
         }
         let is_complete = self.codec == Codec::Json && has_whole_messages && !self.nests_errors;
-        if let Some(body) = self.first.as_ref().and_then(Frame::data_ref).filter(|_| is_complete) {
+        if is_complete && let Some(body) = self.first.as_ref().and_then(Frame::data_ref) {
             headers.insert(CONTENT_LENGTH, body.remaining().into());
         }
         headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+
         let mut response = Response::new(self);
-        (*response.status_mut(), *response.headers_mut()) = (status, headers);
+        *response.status_mut() = status;
+        *response.headers_mut() = headers;
         response
     }
 
@@ -389,28 +404,34 @@ impl Body for ResponseBody {
 }
 
 fn grpc_status(Refusal { code, message }: &Refusal) -> HeaderMap {
-    let escape = |byte: u8| match byte {
-        b' '..=b'~' if byte != b'%' => char::from(byte).to_string(),
-        _ => format!("%{byte:02X}"),
-    };
-    let message: String = message.bytes().map(escape).collect();
+    let message: String = message.bytes().map(percent_encode).collect();
     let mut trailers = HeaderMap::new();
     trailers.insert("grpc-status", u16::from(*code).into());
     trailers.insert("grpc-message", message.parse().expect("it is escaped"));
     trailers
 }
 
+fn percent_encode(byte: u8) -> String {
+    match byte {
+        b' '..=b'~' if byte != b'%' => char::from(byte).to_string(),
+        _ => format!("%{byte:02X}"),
+    }
+}
+
 /// A refusal as a line of JSON, with the keys in etcd's order. Beside a nested error etcd has no
 /// `code` and `message`, but programs that were written for our releases read them.
 fn json_error(refusal: &Refusal, is_nested: bool) -> Vec<u8> {
-    let (code, message) = (refusal.code, refusal.message.to_json());
-    let status = http_status(refusal.status());
-    let (number, reason) = (status.as_u16(), status.canonical_reason().unwrap_or_default());
-    let error = match is_nested {
-        true => format!(
+    let code = refusal.code;
+    let message = refusal.message.to_json();
+    let error = if is_nested {
+        let status = http_status(refusal.status());
+        let number = status.as_u16();
+        let reason = status.canonical_reason().unwrap_or_default();
+        format!(
             r#"{{"grpc_code":{code},"http_code":{number},"message":{message},"http_status":"{reason}"}}"#
-        ),
-        false => message.to_string(),
+        )
+    } else {
+        message.to_string()
     };
     (format!(r#"{{"error":{error},"code":{code},"message":{message}}}"#) + "\n").into_bytes()
 }

@@ -95,7 +95,7 @@ pub(crate) struct FixturesArguments {
 #[allow(clippy::disallowed_methods, reason = "this is where the arguments are read")]
 pub(crate) fn parse() -> Result<Arguments, (String, u8)> {
     let words: Option<Vec<String>> =
-        std::env::args_os().skip(1).map(|it| it.into_string().ok()).collect();
+        std::env::args_os().skip(1).map(|word| word.into_string().ok()).collect();
     let words = words.ok_or_else(|| ("arguments are text in UTF-8".to_owned(), 2))?;
     // argh takes no `--option=value`.
     let split =
@@ -115,25 +115,28 @@ fn parse_name(text: &str) -> Result<String, String> {
 fn parse_listen_address(text: &str) -> Result<SocketAddr, String> {
     let bare =
         text.trim_start_matches("http://").trim_end_matches('/').replace("localhost", "127.0.0.1");
-    let port = bare.parse::<u16>().map(|port| (Ipv4Addr::LOCALHOST, port).into());
-    port.or_else(|_| bare.parse()).map_err(|_| "write IP:PORT, such as 127.0.0.1:8545".to_owned())
+    if let Ok(port) = bare.parse::<u16>() {
+        return Ok((Ipv4Addr::LOCALHOST, port).into());
+    }
+    bare.parse().map_err(|_| "write IP:PORT, such as 127.0.0.1:8545".to_owned())
 }
 
 fn parse_origin(text: &str) -> Result<String, String> {
-    let mut site = text.trim_end_matches('/');
+    let site = text.trim_end_matches('/');
     // Browsers leave the usual port out.
-    site =
-        site.strip_suffix(if site.starts_with("https:") { ":443" } else { ":80" }).unwrap_or(site);
+    let usual_port = if site.starts_with("https:") { ":443" } else { ":80" };
+    let site = site.strip_suffix(usual_port).unwrap_or(site);
     let is_origin = site
         .split_once("://")
         .is_some_and(|(_, host)| !host.is_empty() && !host.contains(['/', '*']));
-    is_origin
-        .then(|| site.to_owned())
-        .ok_or_else(|| "name one site without a path, such as https://app.example.org".to_owned())
+    if !is_origin {
+        return Err("name one site without a path, such as https://app.example.org".to_owned());
+    }
+    Ok(site.to_owned())
 }
 
 fn parse_chain_id(text: &str) -> Result<u64, String> {
-    let id = text.parse::<U256>().ok().and_then(|it| it.try_into().ok());
+    let id = text.parse::<U256>().ok().and_then(|id| id.try_into().ok());
     id.filter(|id| (1..=CHAIN_ID_MAX).contains(id))
         .ok_or_else(|| format!("expected a number from 1 to {CHAIN_ID_MAX}"))
 }
@@ -150,7 +153,7 @@ fn parse_fund(text: &str) -> Result<InitialBalance, String> {
         return Err("the address is mistyped: its checksum is wrong".to_owned());
     }
     let wei = match amount.strip_suffix("ether").or(amount.strip_suffix("eth")).map(str::trim) {
-        _ if !amount.starts_with(|it: char| it.is_ascii_digit()) => None,
+        _ if !amount.starts_with(|first: char| first.is_ascii_digit()) => None,
         Some(ether) => parse_ether(ether).ok(),
         None => amount.parse().ok(),
     };

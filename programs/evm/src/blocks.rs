@@ -127,15 +127,17 @@ pub(crate) fn block(state: &State<'_>, number: u64) -> Result<Option<Block>, Fau
 
 /// Reads only a block's hash. Decoding up to a megabyte of logs would be too much work for 20 gas.
 pub(crate) fn read_block_hash(state: &State<'_>, number: u64) -> Result<Option<B256>, Fault> {
-    let second_field = |mut row: &[u8]| {
-        alloy_rlp::Header::decode(&mut row)?;
-        <u64 as alloy_rlp::Decodable>::decode(&mut row)?;
-        alloy_rlp::Decodable::decode(&mut row)
-    };
     let row = state.get(&key(BLOCK_PREFIX, &number.to_be_bytes()))?;
-    row.map(second_field)
+    row.map(decode_block_hash)
         .transpose()
         .map_err(|error| Fault::Broken(format!("a block is damaged: {error}")))
+}
+
+/// Decodes the second field of a stored [`Block`].
+fn decode_block_hash(mut row: &[u8]) -> alloy_rlp::Result<B256> {
+    alloy_rlp::Header::decode(&mut row)?;
+    <u64 as alloy_rlp::Decodable>::decode(&mut row)?;
+    alloy_rlp::Decodable::decode(&mut row)
 }
 
 /// Reads the newest block, which is never pruned.
@@ -146,8 +148,10 @@ pub(crate) fn newest(state: &State<'_>) -> Result<Block, Fault> {
 
 /// Finds a block by its own hash, or by the hash of its transaction.
 pub(crate) fn find(state: &State<'_>, hash: &B256) -> Result<Option<Block>, Fault> {
-    rows::get(state, &key(NUMBER_BY_HASH_PREFIX, &hash.0))?
-        .map_or(Ok(None), |number| block(state, number))
+    match rows::get(state, &key(NUMBER_BY_HASH_PREFIX, &hash.0))? {
+        Some(number) => block(state, number),
+        None => Ok(None),
+    }
 }
 
 /// Hashes a block, appends it to the chain, and prunes old blocks if needed.
@@ -159,13 +163,16 @@ pub(crate) fn append(
     new.hash = new.header().hash_slow();
     let others = state.bytes() - head.history_bytes;
     rows::put(state, &key(BLOCK_PREFIX, &new.number.to_be_bytes()), new)?;
-    new.block_and_tx_hashes()
-        .try_for_each(|hash| rows::put(state, &key(NUMBER_BY_HASH_PREFIX, &hash.0), &new.number))?;
+    for hash in new.block_and_tx_hashes() {
+        rows::put(state, &key(NUMBER_BY_HASH_PREFIX, &hash.0), &new.number)?;
+    }
+
     while state.bytes() - others > HISTORY_BYTES_MAX {
-        block(state, head.oldest)?
-            .iter()
-            .flat_map(Block::block_and_tx_hashes)
-            .try_for_each(|hash| state.delete(&key(NUMBER_BY_HASH_PREFIX, &hash.0)))?;
+        if let Some(oldest) = block(state, head.oldest)? {
+            for hash in oldest.block_and_tx_hashes() {
+                state.delete(&key(NUMBER_BY_HASH_PREFIX, &hash.0))?;
+            }
+        }
         state.delete(&key(BLOCK_PREFIX, &head.oldest.to_be_bytes()))?;
         head.oldest += 1;
     }

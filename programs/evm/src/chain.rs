@@ -77,8 +77,8 @@ impl Genesis {
     /// overflows.
     pub(crate) fn from_call(call: &[u8]) -> Option<Genesis> {
         let genesis: Genesis = alloy_rlp::decode_exact(call.strip_prefix(&[GENESIS_TAG])?).ok()?;
-        let total = genesis.funds.iter().try_fold(U256::ZERO, |sum, it| sum.checked_add(it.amount));
-        total.map(|_| genesis)
+        genesis.funds.iter().try_fold(U256::ZERO, |sum, fund| sum.checked_add(fund.amount))?;
+        Some(genesis)
     }
 
     fn create_chain(&self, state: &mut State<'_>, time: u64) -> Result<(), Fault> {
@@ -87,7 +87,7 @@ impl Genesis {
         }
         let mut changes = world::Changes::new();
         for InitialBalance { address, amount } in
-            self.funds.iter().filter(|it| !it.amount.is_zero())
+            self.funds.iter().filter(|fund| !fund.amount.is_zero())
         {
             let change = changes.entry(*address).or_default();
             change.get_or_insert_with(AccountChange::default).balance += amount;
@@ -124,7 +124,8 @@ impl EvmProgram {
     }
 
     fn run_transaction(&self, state: &mut State<'_>, bytes: &[u8], time: u64) -> Result<(), Fault> {
-        let (head, block) = (blocks::head(state)?, blocks::newest(state)?.child(time));
+        let head = blocks::head(state)?;
+        let block = blocks::newest(state)?.child(time);
         let tx = transaction::decode(bytes, head.chain_id)?;
         state.spend_fuel(SIGNATURE_FUEL)?;
         state.require_fuel(tx.gas_limit().min(BLOCK_GAS_LIMIT) / GAS_PER_FUEL)?;
@@ -133,7 +134,11 @@ impl EvmProgram {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .remove(tx.tx_hash());
-        let sender = known.map_or_else(|| transaction::recover_sender(&tx), Ok)?;
+        let sender = match known {
+            Some(sender) => sender,
+            None => transaction::recover_sender(&tx)?,
+        };
+
         // Gas costs nothing, whatever a wallet offers.
         let offered = transaction::to_tx_env(&tx, sender);
         let free = TxEnv {
@@ -152,6 +157,7 @@ impl EvmProgram {
         state.spend_fuel(
             result.tx_gas_used() / GAS_PER_FUEL + precompiles + STORAGE_SLOT_FUEL * slots as u64,
         )?;
+
         let old_values =
             state.run_prepaid(|state| world::save_old_values(state, &changes, block.number))?;
         let before = state.bytes();
@@ -165,10 +171,16 @@ impl EvmProgram {
                 "the state is full: only transactions that add no account, slot or code are taken",
             ));
         }
-        let (has_succeeded, gas_used, bytes) =
-            (result.is_success(), result.tx_gas_used(), Bytes::copy_from_slice(bytes));
-        let logs = result.into_logs();
-        let block = Block { state_root, bytes, sender, has_succeeded, gas_used, logs, ..block };
+
+        let block = Block {
+            state_root,
+            bytes: Bytes::copy_from_slice(bytes),
+            sender,
+            has_succeeded: result.is_success(),
+            gas_used: result.tx_gas_used(),
+            logs: result.into_logs(),
+            ..block
+        };
         self.append_block(state, head, block, &old_values)
     }
 
@@ -180,7 +192,9 @@ impl EvmProgram {
         state.spend_fuel(EMPTY_BLOCK_FUEL)?;
         let block = blocks::newest(state)?.child(time);
         // Nothing has changed, but this also prunes the old values of an earlier block.
-        state.run_prepaid(|it| world::save_old_values(it, &world::Changes::new(), block.number))?;
+        state.run_prepaid(|state| {
+            world::save_old_values(state, &world::Changes::new(), block.number)
+        })?;
         self.append_block(state, head, block, &[])
     }
 
@@ -209,11 +223,14 @@ impl Program for EvmProgram {
     fn run(&self, state: &mut State<'_>, call: &Call<'_>) -> Result<Vec<u8>, Fault> {
         // The chain's time never decreases, so a member must not be able to push it ahead.
         let time = call.block_time_ms / 1000;
-        let parent = parse_empty_block_call(call.bytes).filter(|_| !state.is_before_rules_switch());
-        match (Genesis::from_call(call.bytes), parent) {
-            (Some(genesis), _) => state.run_prepaid(|state| genesis.create_chain(state, time))?,
-            (None, Some(parent)) => self.add_empty_block(state, parent, time)?,
-            (None, None) => self.run_transaction(state, call.bytes, time)?,
+        if let Some(genesis) = Genesis::from_call(call.bytes) {
+            state.run_prepaid(|state| genesis.create_chain(state, time))?;
+        } else if let Some(parent) = parse_empty_block_call(call.bytes)
+            && !state.is_before_rules_switch()
+        {
+            self.add_empty_block(state, parent, time)?;
+        } else {
+            self.run_transaction(state, call.bytes, time)?;
         }
         Ok(Vec::new())
     }

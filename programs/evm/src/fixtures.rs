@@ -38,7 +38,8 @@ enum CaseResult {
 /// Runs all files below a directory, lists each case that has not passed, and returns whether none
 /// has failed.
 pub(crate) fn run(dir: &Path, out: &mut impl Write) -> io::Result<bool> {
-    let (scratch, mut counts) = (tempfile::tempdir()?, BTreeMap::<(&str, CaseResult), u32>::new());
+    let scratch = tempfile::tempdir()?;
+    let mut counts = BTreeMap::<(&str, CaseResult), u32>::new();
     for file in list_json_files(dir)? {
         let tests: Value = std::fs::read(&file)
             .and_then(|bytes| Ok(serde_json::from_str(&hypernode_http::text::decode(&bytes)?)?))
@@ -63,9 +64,9 @@ pub(crate) fn run(dir: &Path, out: &mut impl Write) -> io::Result<bool> {
             }
         }
     }
-    counts.iter().try_for_each(|((kind, result), count)| {
-        writeln!(out, "{count} {kind} cases: {}", result.text())
-    })?;
+    for ((kind, result), count) in &counts {
+        writeln!(out, "{count} {kind} cases: {}", result.text())?;
+    }
     if counts.is_empty() {
         return Err(io::Error::other(format!("there is no case for Cancun in {dir:?}")));
     }
@@ -73,10 +74,6 @@ pub(crate) fn run(dir: &Path, out: &mut impl Write) -> io::Result<bool> {
 }
 
 impl CaseResult {
-    fn from_passed(has_passed: bool) -> CaseResult {
-        if has_passed { CaseResult::Passed } else { CaseResult::Failed }
-    }
-
     fn text(self) -> String {
         match self {
             CaseResult::Passed => "passed".to_owned(),
@@ -93,10 +90,12 @@ fn list_json_files(path: &Path) -> io::Result<Vec<PathBuf>> {
     }
     let mut found = Vec::new();
     for entry in std::fs::read_dir(path)? {
-        let (is_dir, path) = entry.and_then(|it| Ok((it.file_type()?.is_dir(), it.path())))?;
-        if is_dir
-            || path.extension().is_some_and(|it| it.eq_ignore_ascii_case("json")) && !path.is_dir()
-        {
+        let entry = entry?;
+        let is_dir = entry.file_type()?.is_dir();
+        let path = entry.path();
+        let is_json =
+            path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json"));
+        if is_dir || (is_json && !path.is_dir()) {
             found.extend(list_json_files(&path)?);
         }
     }
@@ -111,11 +110,12 @@ fn run_transaction_case(test: &Value, expected: &Value) -> Option<CaseResult> {
         .and_then(|tx| Ok((transaction::recover_sender(&tx)?, *tx.tx_hash())));
     let sender_and_hash =
         parse::<Address>(&expected["sender"]).zip(parse::<B256>(&expected["hash"]));
-    Some(match found.ok() == sender_and_hash {
-        false if has_oversized_gas_price(&bytes) => {
-            CaseResult::Unsupported("a price of more than 128 bits")
-        }
-        has_passed => CaseResult::from_passed(has_passed),
+    Some(if found.ok() == sender_and_hash {
+        CaseResult::Passed
+    } else if has_oversized_gas_price(&bytes) {
+        CaseResult::Unsupported("a price of more than 128 bits")
+    } else {
+        CaseResult::Failed
     })
 }
 
@@ -128,7 +128,7 @@ fn has_oversized_gas_price(bytes: &[u8]) -> bool {
     };
     let Ok(PayloadView::List(fields)) = Header::decode_raw(&mut list) else { return false };
     // A price of 128 bits takes 16 bytes, plus one for its RLP length.
-    fields.get(prices).is_some_and(|it| it.iter().any(|price| price.len() > 17))
+    fields.get(prices).is_some_and(|prices| prices.iter().any(|price| price.len() > 17))
 }
 
 fn run_state_case(
@@ -153,37 +153,46 @@ fn run_state_case(
     });
     let is_refused = ran.is_err();
     if let Ok((result, changes)) = ran {
-        (root, logs) = (world::apply(state, &changes)?.unwrap_or(root), result.into_logs());
+        root = world::apply(state, &changes)?.unwrap_or(root);
+        logs = result.into_logs();
     }
     let has_passed = is_refused == case.get("expectException").is_some()
         && parse(&case["hash"]) == Some(root)
         && parse(&case["logs"]) == Some(keccak256(alloy_rlp::encode(&logs)));
-    // Since Spurious Dragon an account with slots has a nonce, so our chains have no others.
-    let is_impossible = |it: &AccountChange| {
-        it.nonce == 0 && it.code.as_ref().is_none_or(|code| code.is_empty()) && !it.slots.is_empty()
-    };
-    Ok(Some(match has_passed {
-        false if bytes.first() == Some(&3) => CaseResult::Unsupported("a transaction with blobs"),
-        false if machine::take_has_called_blob_precompile() => {
-            CaseResult::Unsupported("the precompile 0x0a")
-        }
-        false if accounts.values().flatten().any(is_impossible) => {
-            CaseResult::Unsupported("an account with slots but no code or nonce")
-        }
-        has_passed => CaseResult::from_passed(has_passed),
+    Ok(Some(if has_passed {
+        CaseResult::Passed
+    } else if bytes.first() == Some(&3) {
+        CaseResult::Unsupported("a transaction with blobs")
+    } else if machine::take_has_called_blob_precompile() {
+        CaseResult::Unsupported("the precompile 0x0a")
+    } else if accounts.values().flatten().any(is_impossible) {
+        CaseResult::Unsupported("an account with slots but no code or nonce")
+    } else {
+        CaseResult::Failed
     }))
 }
 
+/// Since Spurious Dragon an account with slots has a nonce, so our chains have no others.
+fn is_impossible(account: &AccountChange) -> bool {
+    account.nonce == 0
+        && account.code.as_ref().is_none_or(|code| code.is_empty())
+        && !account.slots.is_empty()
+}
+
 fn parse_accounts(pre: &Value) -> Option<Changes> {
-    let account = |(address, it): (&String, &Value)| {
-        let storage = it["storage"].as_object()?;
+    let mut changes = Changes::new();
+    for (address, account) in pre.as_object()? {
+        let storage = account["storage"].as_object()?;
         let slots = storage.iter().map(|(slot, value)| Some((slot.parse().ok()?, parse(value)?)));
-        let (nonce, code) = (parse_u64(&it["nonce"])?, Some(parse(&it["code"])?));
-        let balance = parse(&it["balance"])?;
-        let change = AccountChange { nonce, balance, code, slots: slots.collect::<Option<_>>()? };
-        Some((address.parse().ok()?, Some(change)))
-    };
-    pre.as_object()?.iter().map(account).collect()
+        let change = AccountChange {
+            nonce: parse_u64(&account["nonce"])?,
+            balance: parse(&account["balance"])?,
+            code: Some(parse(&account["code"])?),
+            slots: slots.collect::<Option<_>>()?,
+        };
+        changes.insert(address.parse().ok()?, Some(change));
+    }
+    Some(changes)
 }
 
 fn parse_block_env(env: &Value) -> Option<BlockEnv> {

@@ -75,13 +75,18 @@ impl History {
             *self = History { oldest_block: block.number - 1, ..History::default() };
         }
         self.last_hashes = Some([block.hash, block.parent]);
-        while self.segments.front().is_some_and(|it| it.newest_time + KEPT_SECONDS < block.time) {
+        while self
+            .segments
+            .front()
+            .is_some_and(|segment| segment.newest_time + KEPT_SECONDS < block.time)
+        {
             self.drop_oldest_segment();
         }
         for OldValue { address, field, value } in old_values {
             let entry = Entry { id: field_id(*address, *field), block: block.number, old: *value };
             let segment = self.open_segment();
-            (segment.newest_block, segment.newest_time) = (block.number, block.time);
+            segment.newest_block = block.number;
+            segment.newest_time = block.time;
             segment.entries.insert(segment.index_after(entry.id, entry.block), entry);
         }
     }
@@ -93,10 +98,8 @@ impl History {
 
     /// The value of a field after `block`, or `None` if no later block has changed it.
     pub(crate) fn value_after(&self, block: u64, address: Address, field: Field) -> Option<U256> {
-        let (id, first) = (
-            field_id(address, field),
-            self.segments.partition_point(|it| it.newest_block <= block),
-        );
+        let id = field_id(address, field);
+        let first = self.segments.partition_point(|segment| segment.newest_block <= block);
         self.segments.range(first..).find_map(|segment| {
             let entry = segment.entries.get(segment.index_after(id, block))?;
             (entry.id == id).then_some(entry.old)
@@ -104,11 +107,11 @@ impl History {
     }
 
     fn ends_at(&self, hash: &B256) -> bool {
-        self.last_hashes.is_some_and(|it| it.contains(hash))
+        self.last_hashes.is_some_and(|hashes| hashes.contains(hash))
     }
 
     fn open_segment(&mut self) -> &mut Segment {
-        if self.segments.back().is_none_or(|it| it.entries.len() == ENTRIES_PER_SEGMENT) {
+        if self.segments.back().is_none_or(|segment| segment.entries.len() == ENTRIES_PER_SEGMENT) {
             if self.segments.len() == SEGMENTS_MAX {
                 self.drop_oldest_segment();
             }
@@ -128,7 +131,7 @@ impl History {
 impl Segment {
     /// The index of the first entry that sorts after this field at this block.
     fn index_after(&self, id: FieldId, block: u64) -> usize {
-        self.entries.partition_point(|it| (it.id, it.block) <= (id, block))
+        self.entries.partition_point(|entry| (entry.id, entry.block) <= (id, block))
     }
 }
 

@@ -28,14 +28,17 @@ pub(super) async fn list(
 ) -> Result<Value, Refusal> {
     let (mut key, range_end) =
         take_key_range(&mut options)?.unwrap_or_else(|| prefix_range(Vec::new()));
-    if let Some(from) = options.take_bytes("from")?.filter(|_| !range_end.is_empty()) {
+    if let Some(from) = options.take_bytes("from")?
+        && !range_end.is_empty()
+    {
         key = key.max(from);
     }
     let revision = options.take_number("revision", 1)?.unwrap_or(0);
     let request = RangeRequest { key, range_end, revision, ..RangeRequest::default() };
     let found = read_range(service, context, request, options).await?;
     let (keys, next) = render_page(&found, key_to_json);
-    let mut list = json!({ "revision": found.header.map_or(0, |it| it.revision), "count": found.count, "keys": keys });
+    let revision = found.header.map_or(0, |header| header.revision);
+    let mut list = json!({ "revision": revision, "count": found.count, "keys": keys });
     if let Some(next) = next {
         insert_bytes(&mut list, "next", &next);
     }
@@ -60,7 +63,8 @@ pub(super) async fn read_range(
     hypernode_kv::check(&txn)?;
     let query = Query { fresh: !serializable, txn: Some(txn), ..Query::default() };
     let mut done = super::run_query(service, context, query).await?.txn.unwrap_or_default();
-    let found = done.responses.pop().and_then(|it| it.response_range).unwrap_or_default();
+    let found =
+        done.responses.pop().and_then(|response| response.response_range).unwrap_or_default();
     // If large values have cut the answer short, it still has two keys.
     Ok(RangeResponse { more: found.more || found.count > limit, ..found })
 }
@@ -70,7 +74,8 @@ pub(super) fn render_page(
     found: &RangeResponse,
     show: impl Fn(&KeyValue) -> Value,
 ) -> (Vec<Value>, Option<Vec<u8>>) {
-    let (mut shown, mut bytes) = (Vec::new(), 0);
+    let mut shown = Vec::new();
+    let mut bytes = 0;
     for kv in found.kvs.iter().take(found.kvs.len().saturating_sub(usize::from(found.more))) {
         let key = show(kv);
         bytes += key.to_string().len();
@@ -79,7 +84,7 @@ pub(super) fn render_page(
         }
         shown.push(key);
     }
-    let next = found.kvs.get(shown.len()).map(|it| it.key.clone());
+    let next = found.kvs.get(shown.len()).map(|kv| kv.key.clone());
     (shown, next)
 }
 
@@ -89,18 +94,19 @@ pub(super) async fn put(
     context: RequestContext<'_>,
     mut options: RequestOptions,
 ) -> Result<Value, Refusal> {
-    let (key, value) = (options.take_bytes("key")?, options.take_bytes("value")?);
+    let key = options.take_bytes("key")?;
+    let value = options.take_bytes("value")?;
     let expected = options.take_number("if_revision", 0)?;
     options.reject_unknown()?;
-    let (key, value) = key.zip(value).ok_or_else(|| {
-        invalid_argument_error(
+    let (Some(key), Some(value)) = (key, value) else {
+        return Err(invalid_argument_error(
             r#"expected a key and a value, such as {"key": "door", "value": "open"}"#,
-        )
-    })?;
+        ));
+    };
     let request_put = Some(PutRequest { key: key.clone(), value, ..PutRequest::default() });
     let step = RequestOp { request_put, ..RequestOp::default() };
     let done = write_if_unchanged(service, context, key, expected, step).await?;
-    Ok(json!({ "revision": done.header.map_or(0, |it| it.revision) }))
+    Ok(json!({ "revision": done.header.map_or(0, |header| header.revision) }))
 }
 
 /// Answers `POST /v1/kv/delete`, which deletes a key or all keys with a prefix.
@@ -109,7 +115,8 @@ pub(super) async fn delete(
     context: RequestContext<'_>,
     mut options: RequestOptions,
 ) -> Result<Value, Refusal> {
-    let (span, expected) = (take_key_range(&mut options)?, options.take_number("if_revision", 0)?);
+    let span = take_key_range(&mut options)?;
+    let expected = options.take_number("if_revision", 0)?;
     options.reject_unknown()?;
     let (key, range_end) =
         span.ok_or_else(|| invalid_argument_error("expected a key or a prefix"))?;
@@ -120,9 +127,12 @@ pub(super) async fn delete(
         Some(DeleteRangeRequest { key: key.clone(), range_end, prev_kv: false });
     let step = RequestOp { request_delete_range, ..RequestOp::default() };
     let mut done = write_if_unchanged(service, context, key, expected, step).await?;
-    let deleted =
-        done.responses.pop().and_then(|it| it.response_delete_range).map_or(0, |it| it.deleted);
-    Ok(json!({ "revision": done.header.map_or(0, |it| it.revision), "deleted": deleted }))
+    let deleted = done
+        .responses
+        .pop()
+        .and_then(|response| response.response_delete_range)
+        .map_or(0, |response| response.deleted);
+    Ok(json!({ "revision": done.header.map_or(0, |header| header.revision), "deleted": deleted }))
 }
 
 /// Runs `step`, unless `expected` is given and is not the revision in which `key` last changed.
@@ -139,13 +149,16 @@ async fn write_if_unchanged(
     let done = service
         .txn(context, TxnRequest { compare: compare.into_iter().collect(), ..step.into() })
         .await?;
+    if done.succeeded {
+        return Ok(done);
+    }
     let message = match expected {
         Some(0) => "nothing is changed: the key is there already".to_owned(),
         revision => {
             format!("nothing is changed: the key does not have revision {}", revision.unwrap_or(0))
         }
     };
-    done.succeeded.then_some(done).ok_or(Refusal::new(Code::FailedPrecondition, message))
+    Err(Refusal::new(Code::FailedPrecondition, message))
 }
 
 /// Answers `GET /v1/kv/changes`, a long poll for the changes from a revision on.
@@ -173,28 +186,25 @@ pub(super) async fn poll_changes(
         super::run_query(service, context, Query { watches, ..Query::default() }).await?;
     let news = found.news.pop().unwrap_or_default();
     if news.canceled {
-        let message = match news.cancel_reason {
-            reason if !reason.is_empty() => reason,
-            _ => format!("the changes before revision {} are compacted", news.compact_revision),
+        let message = if news.cancel_reason.is_empty() {
+            format!("the changes before revision {} are compacted", news.compact_revision)
+        } else {
+            news.cancel_reason
         };
         return Err(Refusal::new(Code::OutOfRange, message));
     }
     let (changes, next) = render_changes(&news.events);
-    Ok(json!({ "changes": changes, "next": next.or(found.next.pop()).unwrap_or(start_revision) }))
+    let next = next.or(found.next.pop()).unwrap_or(start_revision);
+    Ok(json!({ "changes": changes, "next": next }))
 }
 
 /// Renders the whole revisions that fit into one page, and returns the first that does not.
 fn render_changes(events: &[Event]) -> (Vec<Value>, Option<i64>) {
-    let revision_of = |event: &Event| event.kv.as_ref().map_or(0, |kv| kv.mod_revision);
-    let render = |event: &Event| {
-        let mut change = event.kv.as_ref().map_or_else(|| json!({}), key_to_json);
-        change["deleted"] = (event.kind == EventType::Delete as i32).into();
-        change
-    };
-    let (mut shown, mut bytes) = (Vec::new(), 0);
+    let mut shown = Vec::new();
+    let mut bytes = 0;
     for revision in events.chunk_by(|one, next| revision_of(one) == revision_of(next)) {
-        let changes: Vec<_> = revision.iter().map(render).collect();
-        bytes += changes.iter().map(|it| it.to_string().len()).sum::<usize>();
+        let changes: Vec<_> = revision.iter().map(event_to_json).collect();
+        bytes += changes.iter().map(|change| change.to_string().len()).sum::<usize>();
         if bytes > PAGE_BYTES_MAX && !shown.is_empty() {
             return (shown, Some(revision_of(&revision[0])));
         }
@@ -203,24 +213,42 @@ fn render_changes(events: &[Event]) -> (Vec<Value>, Option<i64>) {
     (shown, None)
 }
 
+fn revision_of(event: &Event) -> i64 {
+    event.kv.as_ref().map_or(0, |kv| kv.mod_revision)
+}
+
+fn event_to_json(event: &Event) -> Value {
+    let mut change = event.kv.as_ref().map_or_else(|| json!({}), key_to_json);
+    change["deleted"] = (event.kind == EventType::Delete as i32).into();
+    change
+}
+
 /// A range as etcd names it: its first key, and its end unless it is one key.
 type KeyRange = (Vec<u8>, Vec<u8>);
 
 fn take_key_range(options: &mut RequestOptions) -> Result<Option<KeyRange>, Refusal> {
     match (options.take_bytes("key")?, options.take_bytes("prefix")?) {
         (Some(_), Some(_)) => Err(invalid_argument_error("key and prefix exclude each other")),
-        (key, prefix) => Ok(key.map(|key| (key, Vec::new())).or(prefix.map(prefix_range))),
+        (Some(key), None) => Ok(Some((key, Vec::new()))),
+        (None, prefix) => Ok(prefix.map(prefix_range)),
     }
 }
 
 fn prefix_range(prefix: Vec<u8>) -> KeyRange {
-    let last = prefix.iter().rposition(|byte| *byte < u8::MAX);
-    let end = last.map_or_else(|| vec![0], |at| [&prefix[..at], &[prefix[at] + 1]].concat());
-    (if prefix.is_empty() { vec![0] } else { prefix }, end)
+    let end = match prefix.iter().rposition(|byte| *byte < u8::MAX) {
+        Some(last) => [&prefix[..last], &[prefix[last] + 1]].concat(),
+        None => vec![0],
+    };
+    let first = if prefix.is_empty() { vec![0] } else { prefix };
+    (first, end)
 }
 
 fn key_to_json(kv: &KeyValue) -> Value {
-    let mut key = json!({ "revision": kv.mod_revision, "create_revision": kv.create_revision, "version": kv.version });
+    let mut key = json!({
+        "revision": kv.mod_revision,
+        "create_revision": kv.create_revision,
+        "version": kv.version,
+    });
     insert_bytes(&mut key, "key", &kv.key);
     insert_bytes(&mut key, "value", &kv.value);
     key
@@ -229,8 +257,8 @@ fn key_to_json(kv: &KeyValue) -> Value {
 /// Adds bytes to an object: as text under `name` if they are UTF-8, else under `NAME_base64`. So
 /// are long texts that consist largely of control characters.
 pub(super) fn insert_bytes(object: &mut Value, name: &str, bytes: &[u8]) {
-    let is_long_escape = |byte: &&u8| **byte < b' ' && !b"\n\r\t".contains(byte);
-    let is_compact = bytes.iter().filter(is_long_escape).count() <= CONTROL_CHARACTERS_MAX;
+    let long_escapes = bytes.iter().filter(|&&byte| byte < b' ' && !b"\n\r\t".contains(&byte));
+    let is_compact = long_escapes.count() <= CONTROL_CHARACTERS_MAX;
     match std::str::from_utf8(bytes) {
         Ok(text) if is_compact => object[name] = text.into(),
         Ok(_) | Err(_) => object[format!("{name}_base64")] = bytes.to_vec().to_json(),

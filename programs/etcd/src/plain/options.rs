@@ -50,13 +50,13 @@ impl RequestOptions {
 
     /// Refuses the option `space` if it names another key space than the one that we serve.
     pub(crate) fn check_key_space_name(&mut self, ours: &str) -> Result<(), Refusal> {
-        match self.take::<String>("space")?.is_none_or(|name| name == ours) {
-            true => Ok(()),
-            false => Err(Refusal::new(
-                Code::NotFound,
-                format!("this port has only the key space {ours}"),
-            )),
+        if let Some(name) = self.take::<String>("space")?
+            && name != ours
+        {
+            let message = format!("this port has only the key space {ours}");
+            return Err(Refusal::new(Code::NotFound, message));
         }
+        Ok(())
     }
 
     pub(crate) fn take<T: Json>(&mut self, name: &str) -> Result<Option<T>, Refusal> {
@@ -86,22 +86,23 @@ impl RequestOptions {
     }
 
     pub(crate) fn reject_unknown(self) -> Result<(), Refusal> {
-        let unknown = |name: &String| {
-            self.bad_option_error(format!(
-                "unknown option {}; the options are {}",
-                quote_name(name),
-                self.valid_names.join(", ")
-            ))
-        };
-        self.remaining.keys().next().map_or(Ok(()), |name| Err(unknown(name)))
+        let Some(name) = self.remaining.keys().next() else { return Ok(()) };
+        Err(self.bad_option_error(format!(
+            "unknown option {}; the options are {}",
+            quote_name(name),
+            self.valid_names.join(", ")
+        )))
     }
 }
 
 /// Parses a body as a JSON object, and ignores a byte order mark.
 fn parse_object(body: &[u8]) -> Result<Map<String, Value>, Refusal> {
-    let invalid = |why| invalid_argument_error(format!("expected a JSON object in UTF-8: {why}"));
-    let text = hypernode_http::text::decode(body).map_err(|error| invalid(error.to_string()))?;
-    serde_json::from_str(&text).map_err(|error| invalid(error.to_string()))
+    let text = hypernode_http::text::decode(body).map_err(not_an_object_error)?;
+    serde_json::from_str(&text).map_err(not_an_object_error)
+}
+
+fn not_an_object_error(why: impl std::fmt::Display) -> Refusal {
+    invalid_argument_error(format!("expected a JSON object in UTF-8: {why}"))
 }
 
 fn quote_name(name: &str) -> String {

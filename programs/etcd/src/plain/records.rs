@@ -38,11 +38,13 @@ pub(super) async fn append(
     match wait.as_deref() {
         None | Some("sealed") => {
             let done: PutResponse = service.call(context, command).await?;
-            Ok(json!({ "revision": done.header.map_or(0, |it| it.revision) }))
+            Ok(json!({ "revision": done.header.map_or(0, |header| header.revision) }))
         }
-        Some("stored") => Ok(
-            json!({ "revision": null, "number": with_timeout(service.space.accept(&command, context.idempotency_key)).await? }),
-        ),
+        Some("stored") => {
+            let number =
+                with_timeout(service.space.accept(&command, context.idempotency_key)).await?;
+            Ok(json!({ "revision": null, "number": number }))
+        }
         Some(_) => Err(invalid_argument_error("wait is sealed or stored")),
     }
 }
@@ -55,7 +57,8 @@ pub(super) async fn list(
 ) -> Result<Value, Refusal> {
     let prefix = take_topic_prefix(&mut options)?;
     let from = options.take_number("from", 0)?.unwrap_or(0);
-    let (key, range_end) = (appended_key(&prefix, from), appended_key(&prefix, i64::MAX));
+    let key = appended_key(&prefix, from);
+    let range_end = appended_key(&prefix, i64::MAX);
     let request = RangeRequest { key, range_end, ..RangeRequest::default() };
     let found = keys::read_range(service, context, request, options).await?;
     let (records, next) = keys::render_page(&found, |kv: &KeyValue| {
@@ -63,20 +66,20 @@ pub(super) async fn list(
         keys::insert_bytes(&mut record, "content", &kv.value);
         record
     });
-    let after = found.header.map_or(0, |it| it.revision + 1).max(from);
-    let from = found.kvs.get(records.len()).map_or(after, |it| it.create_revision);
+    let after = found.header.map_or(0, |header| header.revision + 1).max(from);
+    let from = found.kvs.get(records.len()).map_or(after, |kv| kv.create_revision);
     Ok(json!({ "records": records, "more": next.is_some(), "next": from }))
 }
 
 /// Takes the option `topic`, and returns the prefix of the keys that hold its records.
 fn take_topic_prefix(options: &mut RequestOptions) -> Result<Vec<u8>, Refusal> {
     let topic: String = options.take("topic")?.unwrap_or_default();
-    match topic.len() <= TOPIC_BYTES_MAX
-        && topic.bytes().all(|it| it.is_ascii_alphanumeric() || b"._-/".contains(&it))
-    {
-        true => Ok(format!("records/{topic}#").into_bytes()),
-        false => Err(invalid_argument_error(format!(
+    let is_valid = topic.len() <= TOPIC_BYTES_MAX
+        && topic.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-/".contains(&byte));
+    if !is_valid {
+        return Err(invalid_argument_error(format!(
             "a topic has up to {TOPIC_BYTES_MAX} letters, digits and . - _ / only"
-        ))),
+        )));
     }
+    Ok(format!("records/{topic}#").into_bytes())
 }
