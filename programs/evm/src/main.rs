@@ -64,19 +64,23 @@ fn main() -> ExitCode {
         Ok(Arguments { command: Some(Command::New(new)), api, .. }) => {
             create_chain(&new, new.api.as_deref().unwrap_or(&api))
         }
-        Ok(Arguments { command: Some(Command::Fixtures(it)), .. }) => {
-            match fixtures::run(&it.directory, &mut io::stdout()) {
-                Ok(has_passed) => {
-                    has_passed.then_some(()).ok_or_else(|| "some cases have failed".to_owned())
-                }
-                Err(error) => Err(error.to_string()),
-            }
+        Ok(Arguments { command: Some(Command::Fixtures(command)), .. }) => {
+            run_fixtures(&command.directory)
         }
         Ok(arguments) => serve(&arguments),
     };
     let Err(why) = done else { return ExitCode::SUCCESS };
     let _ = writeln!(io::stderr(), "hypernode-evm: {why}");
     ExitCode::FAILURE
+}
+
+fn run_fixtures(directory: &Path) -> Result<(), String> {
+    let has_passed =
+        fixtures::run(directory, &mut io::stdout()).map_err(|error| error.to_string())?;
+    if !has_passed {
+        return Err("some cases have failed".to_owned());
+    }
+    Ok(())
 }
 
 /// Runs a chain until it stops or the process is killed. Neither loses anything.
@@ -87,7 +91,9 @@ fn serve(arguments: &Arguments) -> Result<(), String> {
         .map_err(|error| error.to_string())?;
     // If memory runs out, the kernel should kill this process and not the node.
     let _ = std::fs::write("/proc/self/oom_score_adj", "500");
-    let (node, chain) = (Node::at(api), EvmProgram::default());
+
+    let node = Node::at(api);
+    let chain = EvmProgram::default();
     let dir = block_on(within(NODE_TIMEOUT, node.directory(&topic(EvmProgram::NAME, name)?)))
         .map_err(explain_node_error)?;
     let listener = block_on(smol::net::TcpListener::bind(listen)).map_err(|error| {
@@ -100,6 +106,7 @@ fn serve(arguments: &Arguments) -> Result<(), String> {
         error => format!("{error}; if data.mdb in {} is damaged, delete that", dir.display()),
     })?;
     log::info!("the chain {name} answers JSON-RPC at http://{listen}");
+
     let mut rpc = rpc::RpcServer::new(space, chain);
     rpc.makes_empty_blocks = !arguments.no_empty_blocks;
     let warn_of_typo = async {
@@ -112,7 +119,8 @@ fn serve(arguments: &Arguments) -> Result<(), String> {
     };
     // At these signals the key space is dropped, and tells the node that it was closed and has not
     // crashed.
-    let mut signals = Signals::new([Signal::Term, Signal::Int]).map_err(|it| it.to_string())?;
+    let mut signals =
+        Signals::new([Signal::Term, Signal::Int]).map_err(|error| error.to_string())?;
     let asked_to_stop = async {
         signals.next().await;
         Ok(())
@@ -124,13 +132,16 @@ fn serve(arguments: &Arguments) -> Result<(), String> {
 /// Writes a genesis and deploys the well-known contracts, unless the chain has begun. Repeating the
 /// same genesis is not an error.
 fn create_chain(new: &NewChainArguments, api: &Path) -> Result<(), String> {
-    let (node, topic, name) = (Node::at(api), topic(EvmProgram::NAME, &new.name)?, &new.name);
+    let node = Node::at(api);
+    let name = &new.name;
+    let topic = topic(EvmProgram::NAME, name)?;
     let ours = Genesis { chain_id: new.chain_id, funds: new.fund.clone() };
     Genesis::from_call(&ours.to_call()).ok_or("the funds are more than 256 bits can hold")?;
     let mut funded = BTreeSet::new();
-    if let Some(twice) = ours.funds.iter().find(|it| !funded.insert(it.address)) {
+    if let Some(twice) = ours.funds.iter().find(|fund| !funded.insert(fund.address)) {
         return Err(format!("{} is funded twice; name each address once", twice.address));
     }
+
     block_on(within(NODE_TIMEOUT, node.directory(&topic))).map_err(explain_node_error)?;
     let first = async {
         if find_call(&node, &topic, Genesis::from_call).await?.is_none() {
@@ -143,16 +154,10 @@ fn create_chain(new: &NewChainArguments, api: &Path) -> Result<(), String> {
     };
     match block_on(within(NODE_TIMEOUT, first)) {
         Ok(Some(first)) if first == ours => print_line(&format!(
-            "the chain {name} has begun with id {}, and {}\neach member runs it with `hypernode-evm --chain {name} --api SOCKET`",
+            "the chain {name} has begun with id {}, and {}\n\
+             each member runs it with `hypernode-evm --chain {name} --api SOCKET`",
             ours.chain_id,
-            match ours.funds.iter().map(|it| it.amount).sum::<U256>() {
-                U256::ZERO =>
-                    "without money: contracts work, but no address will ever have ether".to_owned(),
-                wei => format!(
-                    "with {} ether in all",
-                    format_ether(wei).trim_end_matches('0').trim_end_matches('.')
-                ),
-            }
+            describe_funds(&ours)
         )),
         Ok(Some(_)) | Err(Error::Gone) => {
             Err(format!("there is another chain {name} already; choose another name"))
@@ -166,11 +171,20 @@ fn create_chain(new: &NewChainArguments, api: &Path) -> Result<(), String> {
     }
 }
 
+fn describe_funds(genesis: &Genesis) -> String {
+    let wei: U256 = genesis.funds.iter().map(|fund| fund.amount).sum();
+    if wei.is_zero() {
+        return "without money: contracts work, but no address will ever have ether".to_owned();
+    }
+    format!("with {} ether in all", format_ether(wei).trim_end_matches('0').trim_end_matches('.'))
+}
+
 /// Says why, if it has to wait. A new network takes a moment until it can take the genesis.
 async fn wait_for_quorum(node: &Node) {
     let mut has_said_why = false;
     while let Err(error) = node.check_quorum().await {
-        if !std::mem::replace(&mut has_said_why, true) {
+        if !has_said_why {
+            has_said_why = true;
             let why = match error {
                 Error::Refused(why) => String::from_utf8_lossy(&why).into_owned(),
                 error => error.to_string(),

@@ -162,12 +162,16 @@ impl RpcServer {
 
     async fn answer_text(&self, body: &[u8], batch: &BatchContext<'_>) -> String {
         let executor = LocalExecutor::new();
-        let fail = |code, message: &str| response(&Value::Null, Err(RpcError::new(code, message)));
         let text = hypernode_http::text::decode(body);
-        let mut requests = match text.and_then(|it| Ok(serde_json::from_str::<Value>(&it)?)) {
-            Err(error) => return fail(Code::ParseError, &format!("parse error: {error}")),
+        let mut requests = match text.and_then(|text| Ok(serde_json::from_str::<Value>(&text)?)) {
+            Err(error) => {
+                let error = RpcError::new(Code::ParseError, format!("parse error: {error}"));
+                return response(&Value::Null, Err(error));
+            }
             Ok(Value::Array(list)) if list.is_empty() => {
-                return fail(Code::InvalidRequest, "invalid request: the batch is empty");
+                let error =
+                    RpcError::new(Code::InvalidRequest, "invalid request: the batch is empty");
+                return response(&Value::Null, Err(error));
             }
             Ok(Value::Array(list)) => list,
             Ok(request) => return self.answer_request(request, batch).await.unwrap_or_default(),
@@ -178,8 +182,10 @@ impl RpcServer {
             Err(error) => return response(&Value::Null, Err(error)),
         };
         // The requests run concurrently, so that their transactions share a seal.
-        let spawn = |request| executor.spawn(self.answer_request(request, batch));
-        let tasks: Vec<_> = requests.into_iter().map(spawn).collect();
+        let tasks: Vec<_> = requests
+            .into_iter()
+            .map(|request| executor.spawn(self.answer_request(request, batch)))
+            .collect();
         let mut answers = Vec::new();
         for task in tasks {
             answers.extend(executor.run(task).await);
@@ -214,13 +220,14 @@ impl RpcServer {
 
     async fn dispatch(&self, method: &str, params: Params, batch: &BatchContext<'_>) -> RpcResult {
         if let Some(answer) = constant_answer(method) {
-            return params.require_at_most(0).and(Ok(answer));
+            params.require_at_most(0)?;
+            return Ok(answer);
         }
-        let at_most = |count| params.require_at_most(count).map(|()| &params);
         match method {
-            "web3_sha3" => Ok(hex(keccak256(at_most(1)?.required::<Bytes>(0)?))),
+            "web3_sha3" => Ok(hex(keccak256(params.at_most(1)?.required::<Bytes>(0)?))),
             "eth_sendRawTransaction" => {
-                let hash = self.send_raw_transaction(at_most(1)?.required(0)?, batch).await?;
+                let hash =
+                    self.send_raw_transaction(params.at_most(1)?.required(0)?, batch).await?;
                 self.demand.borrow_mut().note_sent_transaction();
                 Ok(hex(hash))
             }
@@ -228,17 +235,20 @@ impl RpcServer {
                 Code::MethodNotFound,
                 "this server has no keys: sign in a wallet",
             )),
-            "eth_newBlockFilter" => self.new_filter(method, at_most(0)?, batch).await,
+            "eth_newBlockFilter" => self.new_filter(method, params.at_most(0)?, batch).await,
             "eth_newFilter" | "eth_newPendingTransactionFilter" => {
-                self.new_filter(method, at_most(1)?, batch).await
+                self.new_filter(method, params.at_most(1)?, batch).await
             }
-            "eth_getFilterChanges" => self.filter_changes(at_most(1)?.required(0)?, batch).await,
-            "eth_getFilterLogs" => self.filter_logs(at_most(1)?.required(0)?, batch).await,
+            "eth_getFilterChanges" => {
+                self.filter_changes(params.at_most(1)?.required(0)?, batch).await
+            }
+            "eth_getFilterLogs" => self.filter_logs(params.at_most(1)?.required(0)?, batch).await,
             "eth_uninstallFilter" => {
-                Ok(self.filters.borrow_mut().remove(at_most(1)?.required(0)?).into())
+                let id = params.at_most(1)?.required(0)?;
+                Ok(self.filters.borrow_mut().remove(id).into())
             }
-            "eth_subscribe" => self.subscribe(at_most(2)?, batch).await,
-            "eth_unsubscribe" => subscriptions::unsubscribe(at_most(1)?, batch),
+            "eth_subscribe" => self.subscribe(params.at_most(2)?, batch).await,
+            "eth_unsubscribe" => subscriptions::unsubscribe(params.at_most(1)?, batch),
             _ => self.answer_read(method, params, batch).await,
         }
     }
@@ -264,13 +274,15 @@ impl RpcServer {
         if is_for_newest_block {
             self.refresh_time(batch).await;
         }
-        let answer = self.read_with_quorum_if_needed(batch, move |it| read(it, &params)).await?;
+        let answer =
+            self.read_with_quorum_if_needed(batch, move |reader| read(reader, &params)).await?;
         let mut demand = self.demand.borrow_mut();
-        if method == "eth_blockNumber" || is_for_newest_block || is_for_block && answer.is_null() {
+        if method == "eth_blockNumber" || is_for_newest_block || (is_for_block && answer.is_null())
+        {
             demand.note_poll();
         }
-        if let ("eth_getTransactionReceipt" | "eth_getTransactionByHash", Some(number)) =
-            (method, u64::from_json(&answer["blockNumber"]))
+        if matches!(method, "eth_getTransactionReceipt" | "eth_getTransactionByHash")
+            && let Some(number) = u64::from_json(&answer["blockNumber"])
         {
             demand.note_lookup(number, self.newest.get().number);
         }
@@ -285,11 +297,11 @@ impl RpcServer {
     ) -> Result<T, RpcError> {
         let read = Arc::new(read);
         let attempt = async |freshness| {
-            let (_turn, read) = (batch.client.read_permits.acquire().await, Arc::clone(&read));
+            let _turn = batch.client.read_permits.acquire().await;
+            let read = Arc::clone(&read);
             batch.unsent.borrow().require_room_in_batch()?;
             self.read(freshness, move |reader| read(reader)).await
         };
-        let needs_quorum = |result: &Result<T, RpcError>| matches!(result, Err(it) if it.code == Code::NotCaughtUp);
         if !batch.catch_up_result.is_initialized() {
             let result = attempt(Freshness::Unchecked).await;
             if !needs_quorum(&result) {
@@ -305,8 +317,10 @@ impl RpcServer {
 
     /// Waits until reads see every transaction that has a receipt on any member.
     async fn catch_up(&self, batch: &BatchContext<'_>) -> Result<(), RpcError> {
-        let catch_up = || within(REQUEST_TIMEOUT, self.space.quorum().guard(self.space.catch_up()));
-        Ok(batch.catch_up_result.get_or_init(catch_up).await.clone()?)
+        let result = batch.catch_up_result.get_or_init(|| {
+            within(REQUEST_TIMEOUT, self.space.quorum().guard(self.space.catch_up()))
+        });
+        Ok(result.await.clone()?)
     }
 
     async fn read<T: Send + 'static>(
@@ -315,10 +329,10 @@ impl RpcServer {
         read: impl Fn(&Reader<'_, '_>) -> Result<T, RpcError> + Send + 'static,
     ) -> Result<T, RpcError> {
         let chain = self.chain.clone();
-        let read = move |state: &mut State<'_>| {
+        let result = self.space.read(move |state: &mut State<'_>| {
             Ok(read(&Reader { state, history: &chain.history(), freshness }))
-        };
-        within(REQUEST_TIMEOUT, self.space.read(read)).await?
+        });
+        within(REQUEST_TIMEOUT, result).await?
     }
 
     /// Keeps `newest` up to date, and wakes the subscriptions when it changes.
@@ -343,9 +357,14 @@ impl RpcServer {
 
     /// An id for a filter or a subscription. It holds the time, so a restart does not reuse it.
     fn new_id(&self) -> U256 {
-        let count = self.issued_ids.replace(self.issued_ids.get() + 1);
+        let count = self.issued_ids.get();
+        self.issued_ids.set(count + 1);
         U256::from(hypernode_runner::now_ms()) << 64 | U256::from(count)
     }
+}
+
+fn needs_quorum<T>(result: &Result<T, RpcError>) -> bool {
+    matches!(result, Err(error) if error.code == Code::NotCaughtUp)
 }
 
 /// The answer of a method that takes no parameters and needs no chain.
@@ -367,8 +386,11 @@ fn constant_answer(method: &str) -> Option<Value> {
 /// Makes an error for each request beyond the limit of a batch, so that its client can resend it.
 fn refuse_excess(excess: Vec<Value>, batch: &BatchContext<'_>) -> Result<Vec<String>, RpcError> {
     let message = format!("batch too large: send requests beyond {REQUESTS_PER_BATCH_MAX} again");
-    let refuse = |id| response(id, Err(RpcError::new(Code::LimitExceeded, &message)));
-    let refusals: Vec<String> = excess.iter().filter_map(|it| it.get("id")).map(refuse).collect();
+    let refusals: Vec<String> = excess
+        .iter()
+        .filter_map(|request| request.get("id"))
+        .map(|id| response(id, Err(RpcError::new(Code::LimitExceeded, &message))))
+        .collect();
     if !refusals.is_empty() {
         let mut unsent = batch.unsent.borrow_mut();
         unsent.require_room()?;

@@ -55,16 +55,22 @@ pub(crate) async fn serve(
         rpc,
         chain_name,
         sites,
-        loopback: listener.local_addr().ok().map(|it| it.ip()).filter(IpAddr::is_loopback),
+        loopback: listener
+            .local_addr()
+            .ok()
+            .map(|address| address.ip())
+            .filter(IpAddr::is_loopback),
         websocket_permits: Semaphore::new(WEBSOCKETS_MAX),
         refused_extensions: RefCell::default(),
     };
-    let serve = move |(stream, _)| port.serve_connection(stream);
     let executor = Rc::new(LocalExecutor::new());
-    let next = async move || listener.accept().await;
-    let warn = |error| log::warn!("no connection is accepted: {error}");
-    let accept =
-        accept_without_eviction(Rc::downgrade(&executor), CONNECTIONS_MAX, next, serve, warn);
+    let accept = accept_without_eviction(
+        Rc::downgrade(&executor),
+        CONNECTIONS_MAX,
+        async move || listener.accept().await,
+        move |(stream, _)| port.serve_connection(stream),
+        |error| log::warn!("no connection is accepted: {error}"),
+    );
     executor.spawn(accept).detach();
     executor.spawn(rpc.run()).detach();
     executor.run(rpc.space.stopped()).await
@@ -77,7 +83,9 @@ impl Port<'_> {
         let websocket_permit = Cell::new(None);
         let respond = async |request| self.respond(request, &websocket_permit).await;
         // Without `writev`, hyper copies an answer, whose memory would then count as free.
-        let served = serve_http1(stream.clone(), READ_TIMEOUT, |it| it.writev(true), respond).await;
+        let served =
+            serve_http1(stream.clone(), READ_TIMEOUT, |builder| builder.writev(true), respond)
+                .await;
         match (served, websocket_permit.take()) {
             // After status 101, hyper returns and leaves the socket open.
             (Ok(()), Some(_permit)) => websocket::serve(stream, self.rpc).await,
@@ -116,28 +124,34 @@ impl Port<'_> {
             ),
         };
         if let Some(origin) = head.headers.get(header::ORIGIN) {
-            let (headers, text) = (response.headers_mut(), HeaderValue::from_static);
+            let headers = response.headers_mut();
             headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
-            headers.insert(header::ACCESS_CONTROL_ALLOW_HEADERS, text("content-type"));
-            headers.insert(header::VARY, text("origin"));
+            headers.insert(
+                header::ACCESS_CONTROL_ALLOW_HEADERS,
+                HeaderValue::from_static("content-type"),
+            );
+            headers.insert(header::VARY, HeaderValue::from_static("origin"));
         }
         response
     }
 
     fn reason_to_refuse(&self, head: &Parts) -> Option<String> {
-        let (source, origin) = (RequestSender::new(head), head.headers.get(header::ORIGIN));
+        let source = RequestSender::new(head);
         // A browser names the site in each POST and each WebSocket's handshake, also where that
         // site's name points at us.
-        if let Some(origin) = origin.filter(|_| source.is_foreign_site(self.sites)) {
+        if let Some(origin) = head.headers.get(header::ORIGIN)
+            && source.is_foreign_site(self.sites)
+        {
             self.refused_extensions.borrow_mut().note(origin.to_str().unwrap_or_default());
             return Some(format!("the origin {origin:?} is not allowed; see --allow-origin\n"));
         }
         let is_passed_on = self.loopback.is_some_and(|ip| !source.is_local(ip));
-        (is_passed_on && !source.host_matches_any_origin(self.sites)).then(|| {
-            "this port is for its own machine; to serve it through a proxy, name the proxy's site \
-             with --allow-origin, and let the proxy pass on the header Host\n"
-                .to_owned()
-        })
+        if is_passed_on && !source.host_matches_any_origin(self.sites) {
+            let why = "this port is for its own machine; to serve it through a proxy, name the \
+                       proxy's site with --allow-origin, and let the proxy pass on the header Host\n";
+            return Some(why.to_owned());
+        }
+        None
     }
 
     async fn answer_page(&self, head: &Parts) -> FullResponse {

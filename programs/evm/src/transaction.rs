@@ -28,23 +28,27 @@ pub(crate) fn decode(bytes: &[u8], chain_id: u64) -> Result<TxEnvelope, Fault> {
         TxEnvelope::decode_2718(&mut &bytes[..]).map_err(|error| decoding_refusal(bytes, error))?;
     let initial_gas = calculate_initial_tx_gas_for_tx(to_tx_env(&tx, Address::ZERO), FORK, None);
     let needed = initial_gas.initial_total_gas();
-    let why = match () {
-        () if tx.encoded_2718() != bytes => NOT_CANONICAL.to_owned(),
-        () if tx.chain_id().is_some_and(|id| id != chain_id) => {
-            format!("invalid chain id: this chain has {chain_id}")
-        }
-        () if tx.nonce() == u64::MAX => "nonce has max value".to_owned(),
-        () if tx.max_priority_fee_per_gas() > Some(tx.max_fee_per_gas()) => {
-            "max priority fee per gas higher than max fee per gas".to_owned()
-        }
-        // No call is that long, so only Ethereum's tests come here.
-        () if tx.is_create() && tx.input().len() > MAX_INITCODE_SIZE => {
-            "max initcode size exceeded".to_owned()
-        }
-        () if tx.gas_limit() < needed => format!("intrinsic gas too low: it needs {needed}"),
-        () => return Ok(tx),
-    };
-    Err(refused(why))
+
+    if tx.encoded_2718() != bytes {
+        return Err(refused(NOT_CANONICAL));
+    }
+    if tx.chain_id().is_some_and(|id| id != chain_id) {
+        return Err(refused(format_args!("invalid chain id: this chain has {chain_id}")));
+    }
+    if tx.nonce() == u64::MAX {
+        return Err(refused("nonce has max value"));
+    }
+    if tx.max_priority_fee_per_gas().is_some_and(|tip| tip > tx.max_fee_per_gas()) {
+        return Err(refused("max priority fee per gas higher than max fee per gas"));
+    }
+    // No call is that long, so only Ethereum's tests come here.
+    if tx.is_create() && tx.input().len() > MAX_INITCODE_SIZE {
+        return Err(refused("max initcode size exceeded"));
+    }
+    if tx.gas_limit() < needed {
+        return Err(refused(format_args!("intrinsic gas too low: it needs {needed}")));
+    }
+    Ok(tx)
 }
 
 /// Refuses bytes that alloy cannot decode.

@@ -77,7 +77,8 @@ impl Trie {
         if common == branch.extension.len() {
             branch.children[usize::from(key[at])] = self.update(state, key, exists, at + 1)?;
         }
-        let mut children = (0..16).filter(|it| !branch.children[usize::from(*it)].is_empty());
+        let mut children =
+            (0..16).filter(|nibble| !branch.children[usize::from(*nibble)].is_empty());
         let (Some(only), None) = (children.next(), children.next()) else {
             return self.store_branch(state, path, &branch);
         };
@@ -101,7 +102,7 @@ impl Trie {
     /// leaves.
     fn build_from_leaves(&self, state: &mut State<'_>, path: &[u8]) -> Result<NodeRef, Fault> {
         let first: Vec<u8> =
-            path.chunks(2).map(|it| it[0] << 4 | it.get(1).unwrap_or(&0)).collect();
+            path.chunks(2).map(|pair| pair[0] << 4 | pair.get(1).unwrap_or(&0)).collect();
         let start = [&self.leaf_key_prefix[..], &first].concat();
         let rows = state.range(&start, &[&self.leaf_key_prefix[..], &[u8::MAX; 33]].concat())?;
         let rows = rows.take(2).map(|row| {
@@ -116,9 +117,9 @@ impl Trie {
                 let at = common_prefix_len(one, other);
                 let mut branch =
                     Branch { extension: one[path.len()..at].to_vec(), ..Branch::default() };
-                leaves.iter().for_each(|(key, value)| {
-                    branch.children[usize::from(key[at])] = leaf_ref(&key[at + 1..], value)
-                });
+                for (key, value) in &leaves {
+                    branch.children[usize::from(key[at])] = leaf_ref(&key[at + 1..], value);
+                }
                 self.store_branch(state, path, &branch)
             }
         }
@@ -131,12 +132,14 @@ impl Trie {
         path: &[u8],
         branch: &Branch,
     ) -> Result<NodeRef, Fault> {
-        let (mut row, mut items) = (Vec::with_capacity(640), Vec::with_capacity(640));
+        let mut row = Vec::with_capacity(640);
         for part in [&branch.extension].into_iter().chain(&branch.children) {
             row.push(u8::try_from(part.len()).expect("a path has 64 nibbles, and a link 33 bytes"));
             row.extend_from_slice(part);
         }
         state.put(&self.branch_key(path), &row)?;
+
+        let mut items = Vec::with_capacity(640);
         for child in branch.children.iter().chain([&NodeRef::new()]) {
             items.extend_from_slice(if child.is_empty() { &[EMPTY_STRING_CODE] } else { child });
         }
@@ -157,7 +160,8 @@ impl Trie {
                 .and_then(|(length, rest)| rest.split_at_checked(usize::from(*length)));
             let (bytes, rest) =
                 split.ok_or_else(|| Fault::Broken("a branch of the trie is damaged".to_owned()))?;
-            (*part, row) = (bytes.to_vec(), rest);
+            *part = bytes.to_vec();
+            row = rest;
         }
         Ok(Some(branch))
     }
@@ -186,7 +190,8 @@ fn encode_path(path: &[u8], is_leaf: bool) -> Vec<u8> {
     let flags = 2 * u8::from(is_leaf);
     let mut all = if path.len() % 2 == 1 { vec![flags + 1] } else { vec![flags, 0] };
     all.extend_from_slice(path);
-    alloy_rlp::encode(&all.chunks(2).map(|it| it[0] << 4 | it[1]).collect::<Vec<u8>>()[..])
+    let packed: Vec<u8> = all.chunks(2).map(|pair| pair[0] << 4 | pair[1]).collect();
+    alloy_rlp::encode(&packed[..])
 }
 
 fn nibbles(bytes: &[u8]) -> Path {

@@ -41,12 +41,15 @@ impl<'a, 'b> Accounts<'a, 'b> {
 
     /// The nonce, balance and code hash of an address. They are empty if it has no account.
     pub(crate) fn info(&self, address: Address) -> Result<AccountInfo, Fault> {
-        let (stored, old) =
-            (self.world.account(address)?.unwrap_or_default(), |it| self.old_value(address, it));
+        let stored = self.world.account(address)?.unwrap_or_default();
         let mut info = AccountInfo {
-            nonce: old(Field::Nonce).map_or(stored.nonce, |it| it.saturating_to()),
-            balance: old(Field::Balance).unwrap_or(stored.balance),
-            code_hash: old(Field::CodeHash).map_or(stored.code_hash, B256::from),
+            nonce: self
+                .old_value(address, Field::Nonce)
+                .map_or(stored.nonce, |nonce| nonce.saturating_to()),
+            balance: self.old_value(address, Field::Balance).unwrap_or(stored.balance),
+            code_hash: self
+                .old_value(address, Field::CodeHash)
+                .map_or(stored.code_hash, B256::from),
             code: None,
             account_id: None,
         };
@@ -54,7 +57,8 @@ impl<'a, 'b> Accounts<'a, 'b> {
             info.nonce = changed.nonce.unwrap_or(info.nonce);
             info.balance = changed.balance.unwrap_or(info.balance);
             if let Some((hash, code)) = &changed.code {
-                (info.code_hash, info.code) = (*hash, Some(code.clone()));
+                info.code_hash = *hash;
+                info.code = Some(code.clone());
             }
         }
         Ok(info)
@@ -66,10 +70,15 @@ impl<'a, 'b> Accounts<'a, 'b> {
     }
 
     pub(crate) fn slot(&self, address: Address, slot: U256) -> Result<U256, Fault> {
-        let overridden = self.overrides.0.get(&address).and_then(|it| {
-            it.slots.get(&slot).copied().or(it.replaces_storage.then_some(U256::ZERO))
-        });
-        match overridden.or_else(|| self.old_value(address, Field::Slot(slot))) {
+        if let Some(changed) = self.overrides.0.get(&address) {
+            if let Some(value) = changed.slots.get(&slot) {
+                return Ok(*value);
+            }
+            if changed.replaces_storage {
+                return Ok(U256::ZERO);
+            }
+        }
+        match self.old_value(address, Field::Slot(slot)) {
             Some(value) => Ok(value),
             None => self.world.slot(address, slot),
         }
@@ -127,12 +136,13 @@ impl AccountOverride {
     fn parse(request: &Value) -> Result<AccountOverride, RpcError> {
         let known = ["nonce", "balance", "code", "state", "stateDiff"];
         let fields = Fields::new(request, "a state override", &known)?;
-        let (all, some) = (fields.at("state"), fields.at("stateDiff"));
+        let all = fields.at("state");
+        let some = fields.at("stateDiff");
         if !all.is_null() && !some.is_null() {
             return Err(invalid_params_error("an override has both \"state\" and \"stateDiff\""));
         }
         let mut slots = BTreeMap::new();
-        for listed in [all, some].into_iter().filter(|it| !it.is_null()) {
+        for listed in [all, some].into_iter().filter(|listed| !listed.is_null()) {
             for (slot, value) in params::parse_object(listed, "the slots of an override")? {
                 let slot = params::parse(&slot.as_str().into(), "a slot")?;
                 slots.insert(slot, params::parse(value, "a slot's value")?);
@@ -142,7 +152,7 @@ impl AccountOverride {
         Ok(AccountOverride {
             nonce: fields.optional("nonce")?,
             balance: fields.optional("balance")?,
-            code: code.map(|it| (keccak256(&it), Bytecode::new_legacy(it))),
+            code: code.map(|code| (keccak256(&code), Bytecode::new_legacy(code))),
             slots,
             replaces_storage: !all.is_null(),
         })

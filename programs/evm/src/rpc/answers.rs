@@ -35,20 +35,22 @@ impl PendingAnswer {
 
     /// Fails if this answer is as long as a batch's may be.
     pub(super) fn require_room_in_batch(&self) -> Result<(), RpcError> {
-        let message = "response too large: the answers of a batch have 16 MiB at most; \
-                       send this request again in another batch";
-        (self.reserved_bytes <= ANSWER_BYTES_MAX)
-            .then_some(())
-            .ok_or_else(|| RpcError::new(Code::LimitExceeded, message))
+        if self.reserved_bytes > ANSWER_BYTES_MAX {
+            let message = "response too large: the answers of a batch have 16 MiB at most; \
+                           send this request again in another batch";
+            return Err(RpcError::new(Code::LimitExceeded, message));
+        }
+        Ok(())
     }
 
     /// Fails unless one more long result may be added.
     pub(super) fn require_room(&self) -> Result<(), RpcError> {
         self.require_room_in_batch()?;
-        let message = "too many long answers are under way: try again";
-        (self.total_unsent_bytes.load(Ordering::Relaxed) <= UNSENT_BYTES_MAX)
-            .then_some(())
-            .ok_or_else(|| RpcError::new(Code::LimitExceeded, message))
+        if self.total_unsent_bytes.load(Ordering::Relaxed) > UNSENT_BYTES_MAX {
+            let message = "too many long answers are under way: try again";
+            return Err(RpcError::new(Code::LimitExceeded, message));
+        }
+        Ok(())
     }
 
     pub(super) fn reserve(&mut self, bytes: usize) {

@@ -45,7 +45,9 @@ struct DryRun<'a, 'b> {
 /// Answers `eth_call` with the output that a transaction would return.
 pub(crate) fn call(reader: &Reader<'_, '_>, params: &Params) -> RpcResult {
     let trial = DryRun::new(reader, params, false)?;
-    Ok(hex(require_success(trial.run(trial.tx.gas_limit)?.0)?.into_output().unwrap_or_default()))
+    let (result, _) = trial.run(trial.tx.gas_limit)?;
+    let output = require_success(result)?.into_output().unwrap_or_default();
+    Ok(hex(output))
 }
 
 /// Answers `eth_estimateGas` with a gas limit that is still enough a moment later.
@@ -101,8 +103,8 @@ impl<'a, 'b> DryRun<'a, 'b> {
     fn new(reader: &Reader<'a, 'b>, params: &Params, runs_after: bool) -> Result<Self, RpcError> {
         let chain_id = reader.head()?.chain_id;
         let mut tx = unsigned::parse_transaction(params.at(0), chain_id)?;
-        let (name, overrides) =
-            (params.optional(1)?.unwrap_or_default(), Overrides::parse(params.at(2))?);
+        let name = params.optional(1)?.unwrap_or_default();
+        let overrides = Overrides::parse(params.at(2))?;
         let (mut accounts, mut block) = reader.accounts(name)?;
         accounts.overrides = overrides;
         if runs_after || name == BlockName::Latest {
@@ -129,9 +131,15 @@ impl<'a, 'b> DryRun<'a, 'b> {
     /// Searches for the lowest gas limit at which the transaction succeeds, which can exceed its
     /// use. Most need `at_least` or a little more, so the search starts there.
     fn search_gas_limit(&self, at_least: u64) -> Result<u64, Fault> {
-        let (mut too_little, mut enough, mut next) = (at_least - 1, self.tx.gas_limit, at_least);
+        let mut too_little = at_least - 1;
+        let mut enough = self.tx.gas_limit;
+        let mut next = at_least;
         while enough - too_little > 1 + enough / GAS_TOLERANCE_DIVISOR {
-            *(if self.succeeds(next)? { &mut enough } else { &mut too_little }) = next;
+            if self.succeeds(next)? {
+                enough = next;
+            } else {
+                too_little = next;
+            }
             next = too_little.midpoint(enough).min(too_little + too_little / 4);
         }
         Ok(enough)
@@ -139,21 +147,21 @@ impl<'a, 'b> DryRun<'a, 'b> {
 
     /// Lists what a run has loaded. An account that is warm anyway is listed only for its slots.
     fn list_accesses(&self, touched: &EvmState) -> AccessList {
-        let is_party = |address: &Address| {
-            [Some(&self.tx.caller), self.tx.kind.to(), Some(&self.env.block.beneficiary)]
-                .contains(&Some(address))
-        };
+        let parties = [Some(&self.tx.caller), self.tx.kind.to(), Some(&self.env.block.beneficiary)];
         let in_order: BTreeMap<_, _> = touched.iter().collect();
-        let items = in_order.into_iter().filter_map(|(address, account)| {
-            let is_warm =
-                is_party(address) || account.is_created() || machine::is_precompile(address);
+        let mut items = Vec::new();
+        for (address, account) in in_order {
+            let is_warm = parties.contains(&Some(address))
+                || account.is_created()
+                || machine::is_precompile(address);
             let mut storage_keys: Vec<B256> =
-                account.storage.keys().map(|it| (*it).into()).collect();
+                account.storage.keys().map(|slot| (*slot).into()).collect();
             storage_keys.sort();
-            (!is_warm || !storage_keys.is_empty())
-                .then_some(AccessListItem { address: *address, storage_keys })
-        });
-        AccessList(items.collect())
+            if !is_warm || !storage_keys.is_empty() {
+                items.push(AccessListItem { address: *address, storage_keys });
+            }
+        }
+        AccessList(items)
     }
 }
 
@@ -174,10 +182,10 @@ fn require_success(result: ExecutionResult) -> Result<ExecutionResult, RpcError>
     match result {
         ExecutionResult::Success { .. } => Ok(result),
         ExecutionResult::Revert { output, .. } => {
-            let message = revert_reason(&output).map_or_else(
-                || "execution reverted".to_owned(),
-                |why| format!("execution reverted: {why}"),
-            );
+            let message = match revert_reason(&output) {
+                Some(why) => format!("execution reverted: {why}"),
+                None => "execution reverted".to_owned(),
+            };
             Err(RpcError { code: Code::Reverted, message, data: Some(hex(output)) })
         }
         ExecutionResult::Halt { reason, gas, .. } => {
@@ -199,5 +207,6 @@ fn halt_message(reason: HaltReason, gas_used: u64) -> String {
 fn revert_reason(output: &Bytes) -> Option<&str> {
     let (length, text) =
         output.strip_prefix(&ERROR_SELECTOR)?.get(32..)?.split_first_chunk::<32>()?;
-    std::str::from_utf8(text.get(..U256::from_be_bytes(*length).try_into().ok()?)?).ok()
+    let length: usize = U256::from_be_bytes(*length).try_into().ok()?;
+    std::str::from_utf8(text.get(..length)?).ok()
 }

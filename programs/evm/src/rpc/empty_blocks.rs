@@ -61,6 +61,13 @@ pub(crate) struct Demand {
     last_seen_block: u64,
 }
 
+impl NewestBlock {
+    /// Whether a block is known, and is too old to compute a deadline from.
+    fn is_old(self, now: u64) -> bool {
+        self != NewestBlock::default() && self.time + BLOCK_AGE_SECONDS_MAX < now
+    }
+}
+
 impl Demand {
     pub(crate) fn note_poll(&mut self) {
         self.has_polled = true;
@@ -82,7 +89,8 @@ impl Demand {
             self.want(newest.number + CONFIRMATIONS);
         }
         if newest.number != self.last_seen_block && !newest.is_empty {
-            (self.quiet_ticks, self.polled_ticks) = (0, 0);
+            self.quiet_ticks = 0;
+            self.polled_ticks = 0;
         }
         self.last_seen_block = newest.number;
         let has_polled = std::mem::take(&mut self.has_polled);
@@ -98,7 +106,8 @@ impl Demand {
     }
 
     fn want(&mut self, block: u64) {
-        (self.wanted_block, self.interest_ticks) = (self.wanted_block.max(block), INTEREST_TICKS);
+        self.wanted_block = self.wanted_block.max(block);
+        self.interest_ticks = INTEREST_TICKS;
     }
 }
 
@@ -107,8 +116,8 @@ impl RpcServer {
     pub(super) async fn confirm_transactions(&self) {
         loop {
             Timer::after(TICK).await;
-            let (newest, has_subscriber) =
-                (self.newest.get(), self.subscribers.is_anybody_following_blocks());
+            let newest = self.newest.get();
+            let has_subscriber = self.subscribers.is_anybody_following_blocks();
             if self.demand.borrow_mut().tick(newest, has_subscriber) {
                 self.write_empty_block(newest.number).await;
             }
@@ -118,15 +127,13 @@ impl RpcServer {
     /// Makes a block with the present time if the newest one is old.
     pub(super) async fn refresh_time(&self, batch: &BatchContext<'_>) {
         let now = hypernode_runner::now_ms() / 1000;
-        let is_old =
-            |it: NewestBlock| it != NewestBlock::default() && it.time + BLOCK_AGE_SECONDS_MAX < now;
-        if !is_old(self.newest.get()) || self.catch_up(batch).await.is_err() {
+        if !self.newest.get().is_old(now) || self.catch_up(batch).await.is_err() {
             return;
         }
         // Requests that come meanwhile wait here for the new block.
         let mut refreshed_at = self.refreshed_at.lock().await;
         let newest = self.newest.get();
-        if is_old(newest) && *refreshed_at + REFRESH_GAP_SECONDS_MIN <= now {
+        if newest.is_old(now) && *refreshed_at + REFRESH_GAP_SECONDS_MIN <= now {
             *refreshed_at = now;
             self.write_empty_block(newest.number).await;
         }

@@ -36,8 +36,11 @@ impl Filters {
     fn insert(&mut self, id: U256, feed: Feed) {
         self.lru_clock += 1;
         self.by_id.insert(id, Filter { feed, last_used: self.lru_clock });
-        let oldest = self.by_id.iter().min_by_key(|it| it.1.last_used).map(|it| *it.0);
-        oldest.filter(|_| self.by_id.len() > FILTERS_MAX).map(|id| self.by_id.remove(&id));
+        if self.by_id.len() > FILTERS_MAX
+            && let Some((&oldest, _)) = self.by_id.iter().min_by_key(|(_, filter)| filter.last_used)
+        {
+            self.by_id.remove(&oldest);
+        }
     }
 
     /// Finds a filter's feed, and counts that as a use.
@@ -63,7 +66,8 @@ impl RpcServer {
             _ => FeedKind::Transactions { is_full: params.optional(0)?.unwrap_or(false) },
         };
         self.catch_up(batch).await?;
-        let feed = self.read(Freshness::CaughtUp, move |it| Feed::new(kind.clone(), it)).await?;
+        let feed =
+            self.read(Freshness::CaughtUp, move |reader| Feed::new(kind.clone(), reader)).await?;
         let id = self.new_id();
         self.filters.borrow_mut().insert(id, feed);
         Ok(quantity(id))
@@ -93,7 +97,7 @@ impl RpcServer {
             let feed = self.filters.borrow_mut().touch(id)?.clone();
             let from = feed.next_block;
             let (items, next) = self
-                .read(Freshness::CaughtUp, move |it| feed.read(it, ITEMS_PER_ANSWER_MAX))
+                .read(Freshness::CaughtUp, move |reader| feed.read(reader, ITEMS_PER_ANSWER_MAX))
                 .await?;
             let mut filters = self.filters.borrow_mut();
             let feed = filters.touch(id)?;

@@ -43,16 +43,18 @@ impl LogFilter {
                 return Err(invalid_params_error("give either blockHash or fromBlock and toBlock"));
             }
             Some(hash) => [BlockName::Hash(hash); 2],
-            None => ends.map(|it| it.unwrap_or_default().0),
+            None => ends.map(|end| end.unwrap_or_default().0),
         };
         if let (BlockName::Number(from), BlockName::Number(to)) = (from_block, to_block) {
             require_in_order(from, to)?;
         }
-        let addresses = as_alternatives(fields.at("address")).iter();
-        let addresses = addresses.map(|it| params::parse(it, "address"));
-        let topics = params::parse_list(fields.at("topics"), "topics")?.iter().map(parse_topic);
-        let (addresses, topics): (Vec<_>, Vec<Vec<_>>) =
-            (addresses.collect::<Result<_, _>>()?, topics.collect::<Result<_, _>>()?);
+        let topics = params::parse_list(fields.at("topics"), "topics")?;
+
+        let addresses: Vec<Address> = as_alternatives(fields.at("address"))
+            .iter()
+            .map(|address| params::parse(address, "address"))
+            .collect::<Result<_, _>>()?;
+        let topics: Vec<Vec<B256>> = topics.iter().map(parse_topic).collect::<Result<_, _>>()?;
         if topics.len() > 4 {
             return Err(invalid_params_error("a filter has four topics at most"));
         }
@@ -66,7 +68,8 @@ impl LogFilter {
 
     /// Returns all matching logs in the filter's range, or an error that names a range which works.
     pub(crate) fn find_all(&self, reader: &Reader<'_, '_>) -> RpcResult {
-        let (from, to) = (reader.number(self.from_block)?, reader.number(self.to_block)?);
+        let from = reader.number(self.from_block)?;
+        let to = reader.number(self.to_block)?;
         let head = reader.head()?;
         require_in_order(from, to)?;
         if to > head.newest {
@@ -79,8 +82,10 @@ impl LogFilter {
         if from.max(1) < head.oldest {
             return Err(pruned_error(&head));
         }
-        let page = Page::read(reader, from..=to, ITEMS_PER_ANSWER_MAX, |it| self.find_in(it))?;
-        let Some(last) = page.cut_at.map(|it| it - 1) else { return Ok(page.items.into()) };
+        let page =
+            Page::read(reader, from..=to, ITEMS_PER_ANSWER_MAX, |block| self.find_in(block))?;
+        let Some(cut_at) = page.cut_at else { return Ok(page.items.into()) };
+        let last = cut_at - 1;
         // Libraries and indexers know these words and this data from Infura.
         let message = format!(
             "query returned more than {ITEMS_PER_ANSWER_MAX} results or 4 MiB. \
@@ -93,12 +98,9 @@ impl LogFilter {
 
     /// The blocks in which new logs count. A tag such as `latest` sets no bound.
     pub(crate) fn bounds(&self, reader: &Reader<'_, '_>) -> Result<RangeInclusive<u64>, RpcError> {
-        let bound = |name, unbounded| match name {
-            BlockName::Latest | BlockName::Finalized => Ok(unbounded),
-            BlockName::Number(number) => Ok(number),
-            BlockName::Earliest | BlockName::Hash(_) => reader.number(name),
-        };
-        Ok(bound(self.from_block, 0)?..=bound(self.to_block, u64::MAX)?)
+        let first = resolve_bound(reader, self.from_block)?.unwrap_or(0);
+        let last = resolve_bound(reader, self.to_block)?.unwrap_or(u64::MAX);
+        Ok(first..=last)
     }
 
     /// Renders the matching logs of a block.
@@ -107,11 +109,13 @@ impl LogFilter {
     }
 
     fn matches(&self, log: &Log) -> bool {
-        let fits =
-            |(choices, topic): (&Vec<B256>, &B256)| choices.is_empty() || choices.contains(topic);
         (self.addresses.is_empty() || self.addresses.contains(&log.address))
             && self.topics.len() <= log.topics().len()
-            && self.topics.iter().zip(log.topics()).all(fits)
+            && self
+                .topics
+                .iter()
+                .zip(log.topics())
+                .all(|(choices, topic)| choices.is_empty() || choices.contains(topic))
     }
 }
 
@@ -124,9 +128,8 @@ impl Page {
         items_max: usize,
         find: impl Fn(&Block) -> Vec<Value>,
     ) -> Result<Page, RpcError> {
-        let data_bytes =
-            |item: &Value| item["data"].as_str().or(item["input"].as_str()).map_or(0, str::len) / 2;
-        let (mut items, mut bytes) = (Vec::new(), 0);
+        let mut items = Vec::new();
+        let mut bytes = 0;
         for number in numbers {
             let found = blocks::block(reader.state, number)?.as_ref().map_or(Vec::new(), &find);
             bytes += found.iter().map(data_bytes).sum::<usize>();
@@ -141,10 +144,27 @@ impl Page {
     }
 }
 
+/// The number at which a filter ends, or `None` if that end is open.
+fn resolve_bound(reader: &Reader<'_, '_>, name: BlockName) -> Result<Option<u64>, RpcError> {
+    match name {
+        BlockName::Latest | BlockName::Finalized => Ok(None),
+        BlockName::Number(number) => Ok(Some(number)),
+        BlockName::Earliest | BlockName::Hash(_) => reader.number(name).map(Some),
+    }
+}
+
+/// The size of a rendered log's data, or of a rendered transaction's input.
+fn data_bytes(rendered: &Value) -> usize {
+    rendered["data"].as_str().or(rendered["input"].as_str()).map_or(0, str::len) / 2
+}
+
 fn require_in_order(from: u64, to: u64) -> Result<(), RpcError> {
-    (from <= to).then_some(()).ok_or_else(|| {
-        invalid_params_error(format_args!("invalid block range: {from:#x} is after {to:#x}"))
-    })
+    if from > to {
+        return Err(invalid_params_error(format_args!(
+            "invalid block range: {from:#x} is after {to:#x}"
+        )));
+    }
+    Ok(())
 }
 
 /// A list, a single value as a list of one, or null as an empty list.
@@ -158,7 +178,8 @@ fn as_alternatives(request: &Value) -> &[Value] {
 
 /// Parses the alternatives for one topic. A null among them matches anything, like an empty list.
 fn parse_topic(request: &Value) -> Result<Vec<B256>, RpcError> {
-    let parsed = as_alternatives(request).iter().map(|it| params::parse_optional(it, "a topic"));
+    let parsed =
+        as_alternatives(request).iter().map(|topic| params::parse_optional(topic, "a topic"));
     let all: Vec<Option<B256>> = parsed.collect::<Result<_, _>>()?;
     Ok(all.into_iter().collect::<Option<_>>().unwrap_or_default())
 }

@@ -57,12 +57,18 @@ impl Params {
 
     /// Fails if there are more than `count` parameters, apart from nulls.
     pub(crate) fn require_at_most(&self, count: usize) -> Result<(), RpcError> {
-        match self.0.iter().skip(count).all(Value::is_null) {
-            true => Ok(()),
-            false => {
-                Err(invalid_params_error(format_args!("too many arguments, want at most {count}")))
-            }
+        if !self.0.iter().skip(count).all(Value::is_null) {
+            return Err(invalid_params_error(format_args!(
+                "too many arguments, want at most {count}"
+            )));
         }
+        Ok(())
+    }
+
+    /// Like [`Params::require_at_most`], and returns the parameters.
+    pub(crate) fn at_most(&self, count: usize) -> Result<&Params, RpcError> {
+        self.require_at_most(count)?;
+        Ok(self)
     }
 }
 
@@ -71,7 +77,10 @@ impl<'a> Fields<'a> {
     /// errors.
     pub(crate) fn new(value: &'a Value, what: &str, known: &[&str]) -> Result<Self, RpcError> {
         let fields = parse_object(value, what)?;
-        match fields.iter().find(|(name, it)| !it.is_null() && !known.contains(&name.as_str())) {
+        match fields
+            .iter()
+            .find(|(name, value)| !value.is_null() && !known.contains(&name.as_str()))
+        {
             Some((name, _)) => Err(invalid_params_error(format_args!(
                 "the field \"{name:.60}\" is not supported in {what}"
             ))),
@@ -113,7 +122,10 @@ pub(crate) fn parse_optional<T: Param>(
     value: &Value,
     place: impl Display,
 ) -> Result<Option<T>, RpcError> {
-    (!value.is_null()).then(|| parse(value, place)).transpose()
+    if value.is_null() {
+        return Ok(None);
+    }
+    parse(value, place).map(Some)
 }
 
 /// The items of a list. Null has none.
@@ -146,17 +158,18 @@ fn unexpected(value: &Value, expected: &str, place: impl Display) -> RpcError {
 fn hex_digits(value: &Value) -> Option<&str> {
     let text = value.as_str()?;
     let digits = text.strip_prefix("0x").or_else(|| text.strip_prefix("0X"))?;
-    digits.bytes().all(|it| it.is_ascii_hexdigit()).then_some(digits)
+    digits.bytes().all(|byte| byte.is_ascii_hexdigit()).then_some(digits)
 }
 
 impl Param for U256 {
     const EXPECTED: &'static str = "a number in hex with 0x";
 
     fn from_json(value: &Value) -> Option<U256> {
-        value.as_u64().map(U256::from).or_else(|| {
-            let digits = hex_digits(value).filter(|it| (1..=64).contains(&it.len()))?;
-            U256::from_str_radix(digits, 16).ok()
-        })
+        if let Some(number) = value.as_u64() {
+            return Some(U256::from(number));
+        }
+        let digits = hex_digits(value).filter(|digits| (1..=64).contains(&digits.len()))?;
+        U256::from_str_radix(digits, 16).ok()
     }
 }
 
@@ -218,7 +231,7 @@ impl Param for BlockName {
             };
         }
         let by_hash = B256::from_json(value).map(BlockName::Hash);
-        by_hash.or_else(|| NumberOrTag::from_json(value).map(|it| it.0))
+        by_hash.or_else(|| NumberOrTag::from_json(value).map(|tag| tag.0))
     }
 }
 

@@ -59,10 +59,14 @@ impl<'a, 'b> Reader<'a, 'b> {
             BlockName::Earliest => Ok(head.oldest),
             BlockName::Finalized if self.freshness == Freshness::Unknowable => Ok(head.newest),
             BlockName::Latest | BlockName::Finalized => {
-                self.require_caught_up().and(Ok(head.newest))
+                self.require_caught_up()?;
+                Ok(head.newest)
             }
             BlockName::Number(number) if number <= head.newest => Ok(number),
-            BlockName::Number(number) => self.require_caught_up().and(Ok(number)),
+            BlockName::Number(number) => {
+                self.require_caught_up()?;
+                Ok(number)
+            }
             BlockName::Hash(_) => match self.block(name)? {
                 Some(block) => Ok(block.number),
                 None => Err(RpcError::new(Code::Rejected, "unknown block")),
@@ -73,9 +77,10 @@ impl<'a, 'b> Reader<'a, 'b> {
     /// The named block, or `None` if it does not exist. A pruned one is an error.
     pub(crate) fn block(&self, name: BlockName) -> Result<Option<Block>, RpcError> {
         if let BlockName::Hash(hash) = name {
-            return Ok(self.find(&hash)?.filter(|it| it.hash == hash));
+            return Ok(self.find(&hash)?.filter(|block| block.hash == hash));
         }
-        let (number, head) = (self.number(name)?, self.head()?);
+        let number = self.number(name)?;
+        let head = self.head()?;
         if number < head.oldest {
             return Err(pruned_error(&head));
         }
@@ -84,14 +89,16 @@ impl<'a, 'b> Reader<'a, 'b> {
 
     /// The block that has the transaction with this hash.
     pub(crate) fn block_of_transaction(&self, hash: &B256) -> Result<Option<Block>, RpcError> {
-        Ok(self.find(hash)?.filter(|it| it.hash != *hash))
+        Ok(self.find(hash)?.filter(|block| block.hash != *hash))
     }
 
     /// The accounts as they were after the named block, and that block.
     pub(crate) fn accounts(&self, name: BlockName) -> Result<(Accounts<'a, 'b>, Block), RpcError> {
         let block =
             self.block(name)?.ok_or_else(|| RpcError::new(Code::Rejected, "header not found"))?;
-        let (state, number, newest) = (self.state, block.number, self.head()?.newest);
+        let state = self.state;
+        let number = block.number;
+        let newest = self.head()?.newest;
         let oldest_in_rows = newest.saturating_sub(STATE_HISTORY_BLOCKS);
         if number >= oldest_in_rows {
             let world = WorldState { state, block: (number < newest).then_some(number) };
@@ -113,10 +120,11 @@ impl<'a, 'b> Reader<'a, 'b> {
 
     fn find(&self, hash: &B256) -> Result<Option<Block>, RpcError> {
         self.head()?;
-        match blocks::find(self.state, hash)? {
-            None => self.require_caught_up().and(Ok(None)),
-            found => Ok(found),
+        let found = blocks::find(self.state, hash)?;
+        if found.is_none() {
+            self.require_caught_up()?;
         }
+        Ok(found)
     }
 }
 

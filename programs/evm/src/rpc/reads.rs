@@ -38,7 +38,8 @@ pub(crate) fn find_method(name: &str) -> Option<(usize, ReadMethod)> {
             Ok(hex(accounts(reader, params, 1)?.code(address)?))
         }),
         "eth_getStorageAt" => (3, |reader, params| {
-            let (address, slot) = (params.required(0)?, params.required(1)?);
+            let address = params.required(0)?;
+            let slot = params.required(1)?;
             Ok(hex(B256::from(accounts(reader, params, 2)?.slot(address, slot)?)))
         }),
         "eth_call" => (4, dry_run::call),
@@ -53,11 +54,9 @@ pub(crate) fn find_method(name: &str) -> Option<(usize, ReadMethod)> {
         "eth_getBlockTransactionCountByHash" => {
             (1, |reader, params| render_block(reader, by_hash(params)?, transaction_count))
         }
-        "eth_getBlockReceipts" => (1, |reader, params| {
-            render_block(reader, params.required(0)?, |it| {
-                it.transaction().map(|_| render::receipt(it)).into_iter().collect()
-            })
-        }),
+        "eth_getBlockReceipts" => {
+            (1, |reader, params| render_block(reader, params.required(0)?, receipts))
+        }
         "eth_getTransactionByBlockNumberAndIndex" => {
             (2, |reader, params| transaction_at_index(reader, by_number(params)?, params))
         }
@@ -93,16 +92,28 @@ fn by_hash(params: &Params) -> Result<BlockName, RpcError> {
 
 fn block(reader: &Reader<'_, '_>, name: BlockName, params: &Params) -> RpcResult {
     let is_full = params.optional(1)?.unwrap_or(false);
-    render_block(reader, name, |it| render::block(it, is_full))
+    render_block(reader, name, |block| render::block(block, is_full))
 }
 
 fn transaction_count(block: &Block) -> Value {
     quantity(u8::from(!block.bytes.is_empty()))
 }
 
+fn receipts(block: &Block) -> Value {
+    if block.transaction().is_some() {
+        Value::Array(vec![render::receipt(block)])
+    } else {
+        json!([])
+    }
+}
+
 fn transaction_at_index(reader: &Reader<'_, '_>, name: BlockName, params: &Params) -> RpcResult {
     let is_first = params.required::<U256>(1)?.is_zero();
-    render_block(reader, name, |it| if is_first { render::transaction(it) } else { Value::Null })
+    render_block(
+        reader,
+        name,
+        |block| if is_first { render::transaction(block) } else { Value::Null },
+    )
 }
 
 fn render_block(
@@ -124,10 +135,15 @@ fn render_transaction(
 /// Answers `eth_feeHistory`. Its specification allows fewer blocks than were asked for.
 fn fee_history(reader: &Reader<'_, '_>, params: &Params) -> RpcResult {
     // geth takes this one number in decimal, too.
-    let decimal = params.at(0).as_str().and_then(|it| it.parse::<u64>().ok());
-    let count = decimal.map_or_else(|| params.required(0), Ok)?.min(FEE_HISTORY_BLOCKS_MAX);
+    let decimal = params.at(0).as_str().and_then(|text| text.parse::<u64>().ok());
+    let count: u64 = match decimal {
+        Some(count) => count,
+        None => params.required(0)?,
+    };
+    let count = count.min(FEE_HISTORY_BLOCKS_MAX);
     let percentiles = count_percentiles(params.at(2))?;
-    let (last, head) = (reader.number(params.required::<NumberOrTag>(1)?.0)?, reader.head()?);
+    let last = reader.number(params.required::<NumberOrTag>(1)?.0)?;
+    let head = reader.head()?;
     if last > head.newest {
         let newest = head.newest;
         return Err(invalid_params_error(format_args!("request beyond head block {newest:#x}")));
@@ -135,23 +151,29 @@ fn fee_history(reader: &Reader<'_, '_>, params: &Params) -> RpcResult {
     if last < head.oldest {
         return Err(pruned_error(&head));
     }
+
     let first = (last + 1).saturating_sub(count).max(head.oldest);
-    let used = |number| {
-        Ok(blocks::block(reader.state, number)?
-            .map_or(0.0, |it| it.gas_used as f64 / BLOCK_GAS_LIMIT as f64))
-    };
-    let ratios = (first..=last).map(used).collect::<Result<Vec<f64>, RpcError>>()?;
+    let mut ratios = Vec::new();
+    for number in first..=last {
+        let gas_used = blocks::block(reader.state, number)?.map_or(0, |block| block.gas_used);
+        ratios.push(gas_used as f64 / BLOCK_GAS_LIMIT as f64);
+    }
     let blocks = ratios.len();
     Ok(json!({
-        "oldestBlock": quantity(first), "baseFeePerGas": vec!["0x0"; blocks + 1],
-        "reward": vec![vec!["0x0"; percentiles]; blocks], "gasUsedRatio": ratios,
-        "baseFeePerBlobGas": vec!["0x1"; blocks + 1], "blobGasUsedRatio": vec![0; blocks],
+        "oldestBlock": quantity(first),
+        "baseFeePerGas": vec!["0x0"; blocks + 1],
+        "reward": vec![vec!["0x0"; percentiles]; blocks],
+        "gasUsedRatio": ratios,
+        "baseFeePerBlobGas": vec!["0x1"; blocks + 1],
+        "blobGasUsedRatio": vec![0; blocks],
     }))
 }
 
 fn count_percentiles(request: &Value) -> Result<usize, RpcError> {
     let list = params::parse_list(request, "the percentiles")?;
-    let valid = list.iter().map(|it| it.as_f64().filter(|it| (0.0..=100.0).contains(it)));
+    let valid = list
+        .iter()
+        .map(|entry| entry.as_f64().filter(|percentile| (0.0..=100.0).contains(percentile)));
     match valid.collect::<Option<Vec<f64>>>() {
         Some(all) if all.len() <= PERCENTILES_MAX && all.is_sorted() => Ok(all.len()),
         Some(_) | None => Err(invalid_params_error(format_args!(

@@ -45,9 +45,12 @@ impl<'a> InFlightTxGuard<'a> {
     fn new(rpc: &'a RpcServer, sender: Address, nonce: u64) -> InFlightTxGuard<'a> {
         let PendingNonces { in_flight, awaiting_previous_nonce } = &mut *rpc.nonces.borrow_mut();
         let (count, next) = in_flight.entry(sender).or_default();
-        (*count, *next) = (*count + 1, (nonce + 1).max(*next));
+        *count += 1;
+        *next = (nonce + 1).max(*next);
         // The woken task runs after this one, which has queued its call by then.
-        let _ = awaiting_previous_nonce.get(&(sender, nonce + 1)).map(|it| it.try_send(()));
+        if let Some(wake) = awaiting_previous_nonce.get(&(sender, nonce + 1)) {
+            let _ = wake.try_send(());
+        }
         InFlightTxGuard(rpc, sender)
     }
 }
@@ -56,7 +59,9 @@ impl Drop for InFlightTxGuard<'_> {
     fn drop(&mut self) {
         let in_flight = &mut self.0.nonces.borrow_mut().in_flight;
         let (count, next) = in_flight.remove(&self.1).unwrap_or_default();
-        in_flight.extend((count > 1).then(|| (self.1, (count - 1, next))));
+        if count > 1 {
+            in_flight.insert(self.1, (count - 1, next));
+        }
     }
 }
 
@@ -73,16 +78,18 @@ impl RpcServer {
         bytes: Bytes,
         batch: &BatchContext<'_>,
     ) -> Result<B256, RpcError> {
-        (bytes.len() <= CALL_BYTES_MAX).then_some(()).ok_or(Error::TooLong)?;
+        if bytes.len() > CALL_BYTES_MAX {
+            return Err(Error::TooLong.into());
+        }
         // A transaction that is invalid in any state is refused here, where it costs no fuel.
-        let chain_id =
-            self.read(Freshness::Unchecked, |it| Ok(blocks::head(it.state)?.chain_id)).await?;
+        let chain_id = self
+            .read(Freshness::Unchecked, |reader| Ok(blocks::head(reader.state)?.chain_id))
+            .await?;
         let tx = transaction::decode(&bytes, chain_id)?;
-        let (hash, sender, nonce) = (*tx.tx_hash(), transaction::recover_sender(&tx)?, tx.nonce());
-        let is_final = async || {
-            self.read(Freshness::Unchecked, move |it| Ok(blocks::find(it.state, &hash)?.is_some()))
-                .await
-        };
+        let hash = *tx.tx_hash();
+        let sender = transaction::recover_sender(&tx)?;
+        let nonce = tx.nonce();
+
         if let Some(mut next) = self.wait_for_turn(sender, nonce).await? {
             if nonce > next {
                 // The missing transactions may be final elsewhere, or held up for lack of a quorum.
@@ -90,18 +97,22 @@ impl RpcServer {
                 next = self.read_next_nonce(sender).await?;
             }
             if nonce != next {
+                if self.is_final(hash).await? {
+                    return Ok(hash);
+                }
                 let side = if nonce < next { "low" } else { "high" };
                 let why = format!("nonce too {side}: next nonce {next}, tx nonce {nonce}");
-                return is_final().await?.then_some(hash).ok_or(RpcError::new(Code::Rejected, why));
+                return Err(RpcError::new(Code::Rejected, why));
             }
         }
+
         let _in_flight = InFlightTxGuard::new(self, sender, nonce);
         self.chain.cache_sender(hash, sender);
         let submit = self.space.quorum().guard(self.submit_in_nonce_order(&bytes, sender, nonce));
         match within(REQUEST_TIMEOUT, submit).await {
             Ok(_) => Ok(hash),
             // Another member may have submitted the same transaction first.
-            Err(Error::Refused(_)) if is_final().await? => Ok(hash),
+            Err(Error::Refused(_)) if self.is_final(hash).await? => Ok(hash),
             Err(Error::Unavailable(why)) if !why.starts_with(Error::NOT_WRITTEN) => {
                 Err(RpcError::new(
                     Code::Internal,
@@ -110,6 +121,13 @@ impl RpcServer {
             }
             Err(error) => Err(error.into()),
         }
+    }
+
+    async fn is_final(&self, hash: B256) -> Result<bool, RpcError> {
+        self.read(Freshness::Unchecked, move |reader| {
+            Ok(blocks::find(reader.state, &hash)?.is_some())
+        })
+        .await
     }
 
     /// Writes a transaction, and again if it overtook an earlier one that had to wait for fuel.
@@ -128,7 +146,8 @@ impl RpcServer {
             let mut known = self.space.read(move |state| next_nonce(state, sender)).await?;
             while known < nonce {
                 let moved = self.space.wait_for(move |state| {
-                    Ok(Some(next_nonce(state, sender)?).filter(|it| *it != known))
+                    let next = next_nonce(state, sender)?;
+                    Ok((next != known).then_some(next))
                 });
                 let Ok(now) = within(FUEL_RETRY_WAIT, moved).await else { return result };
                 known = now;
@@ -142,13 +161,18 @@ impl RpcServer {
     /// Waits until `nonce` can be sent. If it is too low or stays too high, returns the expected
     /// one.
     async fn wait_for_turn(&self, sender: Address, nonce: u64) -> Result<Option<u64>, RpcError> {
-        let ((wake, woken), mut next) = (channel::bounded(1), 0);
+        let (wake, woken) = channel::bounded(1);
+        let mut next = 0;
         self.nonces.borrow_mut().awaiting_previous_nonce.insert((sender, nonce), wake.clone());
         let _waiting = NonceWaitGuard(self, (sender, nonce));
         for turn in 0..NONCE_WAITS_MAX {
             next = self.read_next_nonce(sender).await?;
-            let known =
-                self.nonces.borrow().in_flight.get(&sender).map_or(next, |it| it.1.max(next));
+            let known = self
+                .nonces
+                .borrow()
+                .in_flight
+                .get(&sender)
+                .map_or(next, |&(_, after_in_flight)| after_in_flight.max(next));
             // The previous nonce may come through another member, so we also poll the state.
             let timeout = async {
                 Timer::after(FIRST_NONCE_WAIT * (1 << turn)).await;
@@ -162,10 +186,10 @@ impl RpcServer {
     }
 
     async fn read_next_nonce(&self, sender: Address) -> Result<u64, RpcError> {
-        self.read(Freshness::Unchecked, move |it| Ok(next_nonce(it.state, sender)?)).await
+        self.read(Freshness::Unchecked, move |reader| Ok(next_nonce(reader.state, sender)?)).await
     }
 }
 
 fn next_nonce(state: &State<'_>, sender: Address) -> Result<u64, Fault> {
-    Ok(WorldState { state, block: None }.account(sender)?.map_or(0, |it| it.nonce))
+    Ok(WorldState { state, block: None }.account(sender)?.map_or(0, |account| account.nonce))
 }

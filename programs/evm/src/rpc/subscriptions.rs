@@ -57,7 +57,9 @@ struct Subscription {
 impl Subscribers {
     /// Tells all connections that there is a new block.
     pub(crate) fn wake_all(&self) {
-        self.wakers.borrow().iter().for_each(|it| _ = it.try_send(()));
+        for waker in self.wakers.borrow().iter() {
+            let _ = waker.try_send(());
+        }
     }
 
     pub(crate) fn is_anybody_following_blocks(&self) -> bool {
@@ -67,8 +69,9 @@ impl Subscribers {
 
 impl Subscriptions {
     pub(crate) fn new(rpc: &RpcServer) -> Subscriptions {
-        let (wake, mut wakers) = (channel::bounded(1), rpc.subscribers.wakers.borrow_mut());
-        wakers.retain(|it| !it.is_closed());
+        let wake = channel::bounded(1);
+        let mut wakers = rpc.subscribers.wakers.borrow_mut();
+        wakers.retain(|waker| !waker.is_closed());
         wakers.push(wake.0.clone());
         Subscriptions { by_id: RefCell::default(), wake }
     }
@@ -76,7 +79,10 @@ impl Subscriptions {
     /// Starts subscriptions whose ids the client has been sent.
     pub(crate) fn start(&self, ids: &[U256]) {
         for id in ids {
-            self.by_id.borrow_mut().entry(*id).and_modify(|it| it.has_started = true);
+            self.by_id
+                .borrow_mut()
+                .entry(*id)
+                .and_modify(|subscription| subscription.has_started = true);
             let _ = self.wake.0.try_send(());
         }
     }
@@ -104,7 +110,9 @@ impl Subscriptions {
                 };
                 for line in part.text.lines().take_while(|_| self.by_id.borrow().contains_key(&id))
                 {
-                    send(line).await.then_some(())?;
+                    if !send(line).await {
+                        return None;
+                    }
                 }
                 // The part may not have held all that is new.
                 let _ = self.wake.0.try_send(());
@@ -118,18 +126,25 @@ impl Subscriptions {
         rpc: &RpcServer,
         id: U256,
     ) -> Result<Option<PendingAnswer>, RpcError> {
-        let is_behind = |it: &&Subscription| it.feed.next_block <= rpc.newest.get().number;
-        let feed = (self.by_id.borrow().get(&id).filter(|it| it.has_started).filter(is_behind))
-            .map(|it| it.feed.clone());
-        let Some(feed) = feed else { return Ok(None) };
+        let feed = match self.by_id.borrow().get(&id) {
+            Some(Subscription { feed, has_started: true, .. })
+                if feed.next_block <= rpc.newest.get().number =>
+            {
+                feed.clone()
+            }
+            Some(_) | None => return Ok(None),
+        };
         let _turn = rpc.subscribers.turn.lock().await;
         let mut part = PendingAnswer::new(&rpc.unsent_bytes);
         part.require_room()?;
         // The chain's own blocks are all that a feed reads, so it needs no quorum.
         let (items, next) = rpc
-            .read(Freshness::Unchecked, move |it| feed.read(it, NOTIFICATIONS_PER_PART_MAX))
+            .read(Freshness::Unchecked, move |reader| feed.read(reader, NOTIFICATIONS_PER_PART_MAX))
             .await?;
-        self.by_id.borrow_mut().entry(id).and_modify(|it| it.feed.next_block = next);
+        self.by_id
+            .borrow_mut()
+            .entry(id)
+            .and_modify(|subscription| subscription.feed.next_block = next);
         for item in items {
             let params = json!({ "subscription": quantity(id), "result": item });
             part.text +=
@@ -145,7 +160,10 @@ impl RpcServer {
     pub(super) async fn subscribe(&self, params: &Params, batch: &BatchContext<'_>) -> RpcResult {
         let subscriptions = require_websocket(batch)?;
         let kind = match params.at(0).as_str() {
-            Some("newHeads") => params.require_at_most(1).map(|()| FeedKind::Headers)?,
+            Some("newHeads") => {
+                params.require_at_most(1)?;
+                FeedKind::Headers
+            }
             Some("logs") if params.at(1).is_null() => {
                 FeedKind::Logs(Arc::new(LogFilter::parse(&json!({}))?))
             }
@@ -159,15 +177,16 @@ impl RpcServer {
             }
         };
         // Without a quorum the feed begins after our own newest block, and waits for the next.
-        let begin = move |reader: &super::Reader<'_, '_>| {
+        let feed = self.read_with_quorum_if_needed(batch, move |reader| {
             if reader.freshness == Freshness::Unchecked {
                 reader.require_caught_up()?;
             }
             Feed::new(kind.clone(), reader)
-        };
-        let feed = self.read_with_quorum_if_needed(batch, begin).await?;
-        let (Subscribers { all, for_blocks, .. }, mut by_id) =
-            (&self.subscribers, subscriptions.by_id.borrow_mut());
+        });
+        let feed = feed.await?;
+
+        let Subscribers { all, for_blocks, .. } = &self.subscribers;
+        let mut by_id = subscriptions.by_id.borrow_mut();
         if by_id.len() >= SUBSCRIPTIONS_PER_CONNECTION_MAX
             || Rc::strong_count(all) > SUBSCRIPTIONS_MAX
         {

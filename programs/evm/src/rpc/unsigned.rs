@@ -57,14 +57,13 @@ const DESCRIPTIVE_FIELDS: &[&str] = &[
 pub(crate) fn parse_transaction(request: &Value, chain_id: u64) -> Result<TxEnv, RpcError> {
     let known = [FIELDS, LATER_TYPE_FIELDS, DESCRIPTIVE_FIELDS].concat();
     let fields = Fields::new(request, "a transaction", &known)?;
-    let is_set = |it: &Value| !it.is_null() && it.as_array().is_none_or(|list| !list.is_empty());
     if let Some(name) = LATER_TYPE_FIELDS.iter().find(|name| is_set(fields.at(name))) {
         return Err(unsupported_error(format_args!("the field \"{name}\"")));
     }
     if let Some(kind @ 3..) = fields.optional::<u64>("type")? {
         return Err(unsupported_error(format_args!("transaction type {kind}")));
     }
-    if fields.optional::<u64>("chainId")?.is_some_and(|it| it != chain_id) {
+    if fields.optional::<u64>("chainId")?.is_some_and(|id| id != chain_id) {
         return Err(invalid_params_error(format_args!(
             "invalid chain id: this chain has {chain_id}"
         )));
@@ -72,13 +71,15 @@ pub(crate) fn parse_transaction(request: &Value, chain_id: u64) -> Result<TxEnv,
     // Gas costs nothing whatever is offered, so prices are only checked, as in a signed
     // transaction.
     fields.optional::<U256>("gasPrice")?;
-    let (most, tip) = (fields.optional::<U256>("maxFeePerGas")?, "maxPriorityFeePerGas");
-    if fields.optional::<U256>(tip)?.zip(most).is_some_and(|(tip, most)| tip > most) {
+    let fee_max = fields.optional::<U256>("maxFeePerGas")?;
+    if let Some(tip) = fields.optional::<U256>("maxPriorityFeePerGas")?
+        && fee_max.is_some_and(|fee_max| tip > fee_max)
+    {
         return Err(invalid_params_error("max priority fee per gas higher than max fee per gas"));
     }
     // The nonce has no effect, and revm would refuse the highest one.
     fields.optional::<u64>("nonce")?;
-    let gas = fields.either::<U256>("gas", "gasLimit")?.filter(|it| !it.is_zero());
+    let gas = fields.either::<U256>("gas", "gasLimit")?.filter(|gas| !gas.is_zero());
     Ok(TxEnv {
         // This type can have an access list, and an empty one costs nothing.
         tx_type: 1,
@@ -86,7 +87,7 @@ pub(crate) fn parse_transaction(request: &Value, chain_id: u64) -> Result<TxEnv,
         kind: if *fields.at("to") == "" { None } else { fields.optional("to")? }.into(),
         value: fields.optional("value")?.unwrap_or_default(),
         data: fields.either("input", "data")?.unwrap_or_default(),
-        gas_limit: gas.map_or(u64::MAX, |it| it.saturating_to()).min(BLOCK_GAS_LIMIT),
+        gas_limit: gas.map_or(u64::MAX, |gas| gas.saturating_to()).min(BLOCK_GAS_LIMIT),
         chain_id: Some(chain_id),
         access_list: parse_access_list(fields.at("accessList"))?,
         ..TxEnv::default()
@@ -111,7 +112,7 @@ pub(crate) fn override_block(block: &mut BlockEnv, request: &Value) -> Result<()
         "blobBaseFee",
     ];
     let fields = Fields::new(request, "the block overrides", &known)?;
-    if fields.either::<U256>("baseFeePerGas", "baseFee")?.is_some_and(|it| !it.is_zero()) {
+    if fields.either::<U256>("baseFeePerGas", "baseFee")?.is_some_and(|fee| !fee.is_zero()) {
         return Err(invalid_params_error("the base fee cannot be overridden: gas costs nothing"));
     }
     block.number = fields.optional::<u64>("number")?.map_or(block.number, U256::from);
@@ -127,18 +128,24 @@ pub(crate) fn override_block(block: &mut BlockEnv, request: &Value) -> Result<()
     Ok(())
 }
 
+/// Whether a field holds anything but null or an empty list.
+fn is_set(field: &Value) -> bool {
+    !field.is_null() && field.as_array().is_none_or(|list| !list.is_empty())
+}
+
 fn parse_access_list(request: &Value) -> Result<AccessList, RpcError> {
-    let parse_item = |item| {
-        let fields = Fields::new(item, "an item of accessList", &["address", "storageKeys"])?;
-        let keys = params::parse_list(fields.at("storageKeys"), "storageKeys")?.iter();
-        let keys = keys.map(|key| params::parse(key, "a storage key"));
-        Ok(AccessListItem {
-            address: params::parse(fields.at("address"), "address")?,
-            storage_keys: keys.collect::<Result<_, _>>()?,
-        })
-    };
-    let items = params::parse_list(request, "accessList")?.iter().map(parse_item);
+    let items = params::parse_list(request, "accessList")?.iter().map(parse_access_list_item);
     items.collect::<Result<Vec<_>, RpcError>>().map(AccessList)
+}
+
+fn parse_access_list_item(request: &Value) -> Result<AccessListItem, RpcError> {
+    let fields = Fields::new(request, "an item of accessList", &["address", "storageKeys"])?;
+    let keys = params::parse_list(fields.at("storageKeys"), "storageKeys")?.iter();
+    let keys = keys.map(|key| params::parse(key, "a storage key"));
+    Ok(AccessListItem {
+        address: params::parse(fields.at("address"), "address")?,
+        storage_keys: keys.collect::<Result<_, _>>()?,
+    })
 }
 
 fn unsupported_error(what: std::fmt::Arguments<'_>) -> RpcError {

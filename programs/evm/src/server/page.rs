@@ -29,23 +29,22 @@ pub(super) struct RefusedExtensions(VecDeque<String>);
 impl RefusedExtensions {
     /// Remembers an extension's origin. People will paste it into a shell, so it must be plain.
     pub(super) fn note(&mut self, origin: &str) {
-        let is_plain = |id: &str| id.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'-');
-        let is_extension = origin
-            .split_once("://")
-            .is_some_and(|(scheme, id)| EXTENSION_SCHEMES.contains(&scheme) && is_plain(id));
-        if is_extension && origin.len() <= ORIGIN_BYTES_MAX {
-            self.0.retain(|it| it != origin);
+        let Some((scheme, id)) = origin.split_once("://") else { return };
+        let is_plain = id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
+        if EXTENSION_SCHEMES.contains(&scheme) && is_plain && origin.len() <= ORIGIN_BYTES_MAX {
+            self.0.retain(|known| known != origin);
             self.0.push_front(origin.to_owned());
             self.0.truncate(REFUSED_EXTENSIONS_MAX);
         }
     }
 
     pub(super) fn to_html(&self) -> String {
-        let items = self.0.iter().map(|it| format!("<li><code>{}</code>", escape(it)));
-        match items.collect::<Vec<_>>().concat() {
-            items if items.is_empty() => "<p>None.".to_owned(),
-            items => format!("<ul>{items}</ul>"),
+        if self.0.is_empty() {
+            return "<p>None.".to_owned();
         }
+        let items: Vec<_> =
+            self.0.iter().map(|origin| format!("<li><code>{}</code>", escape(origin))).collect();
+        format!("<ul>{}</ul>", items.concat())
     }
 }
 
@@ -56,8 +55,9 @@ pub(super) async fn respond(
     name: &str,
     refused: &str,
 ) -> FullResponse {
-    let text_of = |name: &str| head.headers.get(name).and_then(|it| it.to_str().ok());
-    let host = text_of("x-forwarded-host").or(text_of("host")).unwrap_or("127.0.0.1:8545");
+    let host = header_text(head, "x-forwarded-host")
+        .or(header_text(head, "host"))
+        .unwrap_or("127.0.0.1:8545");
     let describe = space.read(|state| describe_chain(state));
     let (chain_id, contracts) = match within(READ_TIMEOUT, describe).await {
         Ok(described) => described,
@@ -68,7 +68,7 @@ pub(super) async fn respond(
         include_str!("page.html"),
         name = escape(name),
         host = escape(host),
-        s = if text_of("x-forwarded-proto") == Some("https") { "s" } else { "" },
+        s = if header_text(head, "x-forwarded-proto") == Some("https") { "s" } else { "" },
         chain_id = chain_id,
         refused = refused,
         contracts = contracts,
@@ -80,11 +80,16 @@ pub(super) async fn respond(
     page
 }
 
+fn header_text<'a>(head: &'a Parts, name: &str) -> Option<&'a str> {
+    head.headers.get(name)?.to_str().ok()
+}
+
 /// The HTML of the chain's id, and of the well-known contracts that it has.
 fn describe_chain(state: &State<'_>) -> Result<(String, String), Fault> {
-    let (world, mut rows) = (WorldState { state, block: None }, String::new());
+    let world = WorldState { state, block: None };
+    let mut rows = String::new();
     for contract in &PREDEPLOYS {
-        if world.account(contract.address)?.is_some_and(|it| it.nonce > 0) {
+        if world.account(contract.address)?.is_some_and(|account| account.nonce > 0) {
             rows += &format!("<tr><th>{}<td><code>{}</code>", contract.name, contract.address);
         }
     }

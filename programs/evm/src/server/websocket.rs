@@ -43,15 +43,16 @@ struct Outgoing(Mutex<WebSocketSender<TcpStream>>);
 
 /// Whether a request asks to switch to WebSocket.
 pub(super) fn is_requested(headers: &HeaderMap) -> bool {
-    headers.get(header::UPGRADE).is_some_and(|it| it.as_bytes().eq_ignore_ascii_case(b"websocket"))
+    headers
+        .get(header::UPGRADE)
+        .is_some_and(|upgrade| upgrade.as_bytes().eq_ignore_ascii_case(b"websocket"))
 }
 
 /// Answers the handshake. If the status is 101, the connection must be passed to [`serve`].
 pub(super) fn answer_handshake(headers: &HeaderMap) -> FullResponse {
     let version = HeaderValue::from_static("13");
-    let key = headers.get(header::SEC_WEBSOCKET_KEY);
-    let Some(key) = key.filter(|_| headers.get(header::SEC_WEBSOCKET_VERSION) == Some(&version))
-    else {
+    let has_our_version = headers.get(header::SEC_WEBSOCKET_VERSION) == Some(&version);
+    let (Some(key), true) = (headers.get(header::SEC_WEBSOCKET_KEY), has_our_version) else {
         let text = "a WebSocket needs Sec-WebSocket-Key, and Sec-WebSocket-Version: 13\n";
         let mut refusal = text_response(StatusCode::BAD_REQUEST, text);
         refusal.headers_mut().insert(header::SEC_WEBSOCKET_VERSION, version);
@@ -94,15 +95,17 @@ async fn exchange_messages(
     outgoing: &Outgoing,
     rpc: &RpcServer,
 ) -> Option<CloseFrame> {
-    let client = Client::new(Some(Subscriptions::new(rpc)));
-    let (client, subscriptions) = (&client, client.subscriptions.as_ref()?);
+    let client = &Client::new(Some(Subscriptions::new(rpc)));
+    let subscriptions = client.subscriptions.as_ref()?;
     let permits = Semaphore::new(BODY_BYTES_MAX / BYTES_PER_PERMIT);
     let (report_failure, has_failed) = smol::channel::bounded(1);
     let answer = async |request: Bytes| {
         let answer = rpc.answer(&request, client).await;
-        match answer.text.is_empty() || outgoing.send_text(&answer.text).await {
-            true => subscriptions.start(&answer.new_subscriptions),
-            false => _ = report_failure.try_send(()),
+        let is_sent = answer.text.is_empty() || outgoing.send_text(&answer.text).await;
+        if is_sent {
+            subscriptions.start(&answer.new_subscriptions);
+        } else {
+            let _ = report_failure.try_send(());
         }
     };
     let executor = LocalExecutor::new();
@@ -136,10 +139,15 @@ async fn exchange_messages(
     let ping = async {
         loop {
             Timer::after(PING_INTERVAL).await;
-            outgoing.send_all([Message::Ping(Bytes::new())]).await.then_some(())?;
+            if !outgoing.send_all([Message::Ping(Bytes::new())]).await {
+                return None;
+            }
         }
     };
-    let failure = async { has_failed.recv().await.ok().and(None) };
+    let failure = async {
+        let _ = has_failed.recv().await;
+        None
+    };
     executor.run(receive.or(notify).or(ping).or(failure)).await
 }
 
