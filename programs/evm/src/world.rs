@@ -2,7 +2,6 @@
 //! changes are stored.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use alloy_consensus::{EMPTY_ROOT_HASH, TrieAccount as Account};
 use alloy_primitives::{Address, B256, Bytes, KECCAK256_EMPTY, U256, keccak256};
@@ -45,7 +44,8 @@ pub(crate) struct AccountChange {
 pub(crate) type Changes = BTreeMap<Address, Option<AccountChange>>;
 
 /// Wraps a fault of our storage, so that it can pass through revm.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{0:?}")]
 pub(crate) struct StorageError(pub Fault);
 
 impl WorldState<'_, '_> {
@@ -56,9 +56,8 @@ impl WorldState<'_, '_> {
 
     /// Reads one of a contract's storage slots. A slot that was never written is zero.
     pub(crate) fn slot(&self, address: Address, slot: U256) -> Result<U256, Fault> {
-        Ok(self
-            .get(&storage_trie(&keccak256(address)).leaf_key(&slot_hash(slot)))?
-            .unwrap_or_default())
+        let row = storage_trie(&keccak256(address)).leaf_key(&slot_hash(slot));
+        Ok(self.get(&row)?.unwrap_or_default())
     }
 
     /// Reads contract code by its hash. An unknown hash gives empty code.
@@ -71,7 +70,8 @@ impl WorldState<'_, '_> {
         let mut later =
             self.state.range(&old_value_key(row, block + 1), &old_value_key(row, u64::MAX))?;
         match later.next().transpose()? {
-            Some((_, old)) => (!old.is_empty()).then(|| rows::decode(old)).transpose(),
+            Some((_, [])) => Ok(None),
+            Some((_, old)) => rows::decode(old).map(Some),
             None => rows::get(self.state, row),
         }
     }
@@ -81,14 +81,14 @@ impl revm::Database for WorldState<'_, '_> {
     type Error = StorageError;
 
     fn basic(&mut self, address: Address) -> Result<Option<AccountInfo>, StorageError> {
-        let info = |it: Account| AccountInfo {
-            balance: it.balance,
-            nonce: it.nonce,
-            code_hash: it.code_hash,
+        let account = self.account(address).map_err(StorageError)?;
+        Ok(account.map(|account| AccountInfo {
+            balance: account.balance,
+            nonce: account.nonce,
+            code_hash: account.code_hash,
             code: None,
             account_id: None,
-        };
-        Ok(self.account(address).map_err(StorageError)?.map(info))
+        }))
     }
 
     fn code_by_hash(&mut self, hash: B256) -> Result<Bytecode, StorageError> {
@@ -106,18 +106,21 @@ impl revm::Database for WorldState<'_, '_> {
 
 /// Extracts the changed accounts from revm's state after a transaction.
 pub(crate) fn collect_changes(touched: EvmState) -> Changes {
-    let change = |account: revm::state::Account| {
-        let changed = account.changed_storage_slots();
-        let slots = changed.map(|(slot, value)| (*slot, value.present_value)).collect();
-        let code = account
-            .is_created()
-            .then(|| account.info.code.as_ref().map(Bytecode::original_bytes).unwrap_or_default());
-        let stays = !account.is_selfdestructed() && !account.is_empty();
-        let AccountInfo { nonce, balance, .. } = account.info;
-        stays.then_some(AccountChange { nonce, balance, code, slots })
-    };
     let touched = touched.into_iter().filter(|(_, account)| account.is_touched());
-    touched.map(|(address, account)| (address, change(account))).collect()
+    touched.map(|(address, account)| (address, account_change(&account))).collect()
+}
+
+/// The new state of an account that a transaction has touched, or `None` if it is deleted.
+fn account_change(account: &revm::state::Account) -> Option<AccountChange> {
+    if account.is_selfdestructed() || account.is_empty() {
+        return None;
+    }
+    let changed = account.changed_storage_slots();
+    let slots = changed.map(|(slot, value)| (*slot, value.present_value)).collect();
+    let code = account
+        .is_created()
+        .then(|| account.info.code.as_ref().map(Bytecode::original_bytes).unwrap_or_default());
+    Some(AccountChange { nonce: account.info.nonce, balance: account.info.balance, code, slots })
 }
 
 /// Stores changes, and returns the new state root if any account has changed.
@@ -127,9 +130,12 @@ pub(crate) fn collect_changes(touched: EvmState) -> Changes {
 pub(crate) fn apply(state: &mut State<'_>, changes: &Changes) -> Result<Option<B256>, Fault> {
     let mut root = None;
     for (address, change) in changes {
-        let (hash, old) =
-            (keccak256(address), WorldState { state, block: None }.account(*address)?);
-        let new = change.as_ref().map(|it| apply_to_account(state, &hash, old, it)).transpose()?;
+        let hash = keccak256(address);
+        let old = WorldState { state, block: None }.account(*address)?;
+        let new = match change {
+            Some(change) => Some(apply_to_account(state, &hash, old, change)?),
+            None => None,
+        };
         if new != old {
             root = Some(account_trie().set(state, &hash, new.map(alloy_rlp::encode).as_deref())?);
         }
@@ -143,8 +149,8 @@ fn apply_to_account(
     old: Option<Account>,
     change: &AccountChange,
 ) -> Result<Account, Fault> {
-    let (mut storage_root, mut code_hash) =
-        old.map_or((EMPTY_ROOT_HASH, KECCAK256_EMPTY), |it| (it.storage_root, it.code_hash));
+    let mut storage_root = old.map_or(EMPTY_ROOT_HASH, |old| old.storage_root);
+    let mut code_hash = old.map_or(KECCAK256_EMPTY, |old| old.code_hash);
     for (slot, value) in &change.slots {
         let value = (!value.is_zero()).then(|| alloy_rlp::encode(value));
         storage_root = storage_trie(hash).set(state, &slot_hash(*slot), value.as_deref())?;
@@ -163,30 +169,42 @@ pub(crate) fn save_old_values(
     changes: &Changes,
     number: u64,
 ) -> Result<Vec<OldValue>, Fault> {
-    let (mut keys, mut old_values) = (Vec::<Bytes>::new(), Vec::new());
-    let mut save = |row: Vec<u8>| {
-        let old = state.get(&row)?.unwrap_or_default().to_vec();
-        state.put(&old_value_key(&row, number), &old)?;
-        keys.push(row.into());
-        Ok::<_, Fault>(old)
-    };
+    let mut keys = Vec::<Bytes>::new();
+    let mut old_values = Vec::new();
     for (&address, change) in changes {
         let hash = keccak256(address);
-        let old = decode_or_default(&save(account_trie().leaf_key(&hash))?)?;
+        let row = account_trie().leaf_key(&hash);
+        let old: Account = save_old_value(state, &row, number)?;
+        keys.push(row.into());
         let fields = overwritten_fields(&old, change.as_ref());
         old_values.extend(fields.map(|(field, value)| OldValue { address, field, value }));
-        for &slot in change.iter().flat_map(|it| it.slots.keys()) {
-            let value = decode_or_default(&save(storage_trie(&hash).leaf_key(&slot_hash(slot)))?)?;
+        for &slot in change.iter().flat_map(|change| change.slots.keys()) {
+            let row = storage_trie(&hash).leaf_key(&slot_hash(slot));
+            let value = save_old_value(state, &row, number)?;
+            keys.push(row.into());
             old_values.push(OldValue { address, field: Field::Slot(slot), value });
         }
     }
     rows::put(state, &key(CHANGED_KEYS_PREFIX, &number.to_be_bytes()), &keys)?;
+
     let expired = number.saturating_sub(STATE_HISTORY_BLOCKS);
     let list = key(CHANGED_KEYS_PREFIX, &expired.to_be_bytes());
-    let expired_keys = rows::get::<Vec<Bytes>>(state, &list)?;
-    expired_keys.iter().flatten().try_for_each(|row| state.delete(&old_value_key(row, expired)))?;
+    for row in rows::get::<Vec<Bytes>>(state, &list)?.unwrap_or_default() {
+        state.delete(&old_value_key(&row, expired))?;
+    }
     state.delete(&list)?;
     Ok(old_values)
+}
+
+/// Saves what a row holds before block `number`, and returns it. A missing row is saved as empty.
+fn save_old_value<T: Decodable + Default>(
+    state: &mut State<'_>,
+    row: &[u8],
+    number: u64,
+) -> Result<T, Fault> {
+    let old = state.get(row)?.unwrap_or_default().to_vec();
+    state.put(&old_value_key(row, number), &old)?;
+    if old.is_empty() { Ok(T::default()) } else { rows::decode(&old) }
 }
 
 /// The fields of an account that a change or a deletion overwrites, with their old values.
@@ -195,16 +213,11 @@ fn overwritten_fields(
     change: Option<&AccountChange>,
 ) -> impl Iterator<Item = (Field, U256)> + use<> {
     let fields = [
-        (Field::Nonce, U256::from(old.nonce), change.is_none_or(|it| it.nonce != old.nonce)),
-        (Field::Balance, old.balance, change.is_none_or(|it| it.balance != old.balance)),
-        (Field::CodeHash, old.code_hash.into(), change.is_none_or(|it| it.code.is_some())),
+        (Field::Nonce, U256::from(old.nonce), change.is_none_or(|new| new.nonce != old.nonce)),
+        (Field::Balance, old.balance, change.is_none_or(|new| new.balance != old.balance)),
+        (Field::CodeHash, old.code_hash.into(), change.is_none_or(|new| new.code.is_some())),
     ];
     fields.into_iter().filter_map(|(field, value, changes)| changes.then_some((field, value)))
-}
-
-/// Decodes a saved value. It is empty if its row did not exist.
-fn decode_or_default<T: Decodable + Default>(old: &[u8]) -> Result<T, Fault> {
-    if old.is_empty() { Ok(T::default()) } else { rows::decode(old) }
 }
 
 fn old_value_key(row: &[u8], number: u64) -> Vec<u8> {
@@ -226,11 +239,4 @@ fn slot_hash(slot: U256) -> B256 {
     keccak256(slot.to_be_bytes::<32>())
 }
 
-impl fmt::Display for StorageError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}", self.0)
-    }
-}
-
-impl std::error::Error for StorageError {}
 impl DBErrorMarker for StorageError {}

@@ -46,17 +46,22 @@ impl CoordinatorClient<'_> {
             success: vec![put_op(&key, String::new()), read.clone()],
             failure: vec![read],
         };
-        let found =
-            self.run_txn(txn).await?.responses.pop().and_then(|it| it.response_range?.kvs.pop());
+        let found = self
+            .run_txn(txn)
+            .await?
+            .responses
+            .pop()
+            .and_then(|response| response.response_range?.kvs.pop());
         found
-            .map(|it| it.create_revision.unsigned_abs())
+            .map(|kv| kv.create_revision.unsigned_abs())
             .ok_or_else(|| Error::Unavailable("the coordinator gives no range".to_owned()))
     }
 
     /// Publishes an epoch, unless a later one is there.
     pub(crate) async fn publish(&self, epoch: &Epoch) -> Result<(), Error> {
         // etcd compares values as bytes, so the height has a key of its own and a fixed length.
-        let (key, height) = (self.key("height"), format!("{:020}", epoch.height));
+        let key = self.key("height");
+        let height = format!("{:020}", epoch.height);
         let success = vec![
             put_op(&key, height.clone()),
             put_op(&self.key("epoch"), json!(epoch).to_string()),
@@ -91,7 +96,8 @@ impl CoordinatorClient<'_> {
 
 /// A comparison that holds if `key` is absent. It tests `version < 1`, since JSON omits a 0.
 fn absent_key_condition(key: &[u8]) -> Compare {
-    let (target, result) = (CompareTarget::Version.into(), CompareResult::Less.into());
+    let target = CompareTarget::Version.into();
+    let result = CompareResult::Less.into();
     Compare { target, result, key: key.to_vec(), version: 1, ..Compare::default() }
 }
 

@@ -88,7 +88,10 @@ impl Gateway {
         let Options { dir, nodes, space, coordinator } = options;
         hypernode_runner::topic(<hypernode_kv::Store as hypernode_runner::Program>::NAME, &space)
             .map_err(Error::Stopped)?;
-        nodes.first().ok_or_else(|| Error::Stopped("a gateway needs a node".to_owned()))?;
+        if nodes.is_empty() {
+            return Err(Error::Stopped("a gateway needs a node".to_owned()));
+        }
+
         let journal = Journal::open(&dir, &space)?;
         // To spread the load, each gateway asks a random member first.
         let first = usize::from(journal.head.owner.to_le_bytes()[0]);
@@ -98,7 +101,9 @@ impl Gateway {
         let (submissions, queue) = channel::bounded(QUEUED_SUBMISSIONS_MAX);
         let (alive, thread_exit_signal) = channel::bounded::<()>(1);
         let etcd = (!coordinator.is_empty()).then(|| FailoverServers::new(coordinator, 0));
-        let (asked, why) = (Arc::clone(&nodes), Arc::clone(&stop_reason));
+
+        let asked = Arc::clone(&nodes);
+        let why = Arc::clone(&stop_reason);
         let thread = Builder::new().name("gateway".to_owned()).spawn(move || {
             let work = Worker::new(journal, &asked, etcd);
             if let Err(fault) = smol::block_on(work.run(&queue, is_journal_trusted)) {
@@ -139,11 +144,13 @@ impl Gateway {
         if CallGroup::default().bytes() + CallGroup::bytes_of(&call) > CALL_BYTES_MAX {
             self.check_long_call(call.len()).await?;
         }
-        let ((stored, number), (result, outcome)) = (channel::bounded(1), channel::bounded(1));
-        let key = key.map(|it| ranges::digest(it.as_bytes()));
+        let (stored, number) = channel::bounded(1);
+        let (result, outcome) = channel::bounded(1);
+        let key = key.map(|key| ranges::digest(key.as_bytes()));
         let submission = Submission { key, call, lease, stored, result };
         self.submissions.send(submission).await.map_err(|_| self.stop_error())?;
-        Ok(Ticket { number: number.recv().await.map_err(|_| self.stop_error())??, result: outcome })
+        let number = number.recv().await.map_err(|_| self.stop_error())??;
+        Ok(Ticket { number, result: outcome })
     }
 
     /// Submits a put. `once` is an idempotency key, as in [`Gateway::submit`].
@@ -163,7 +170,7 @@ impl Gateway {
         let request_range = Some(RangeRequest { key: key.to_vec(), ..RangeRequest::default() });
         let txn = Some(RequestOp { request_range, ..RequestOp::default() }.into());
         let found = self.read(&Query { fresh: true, txn, ..Query::default() }).await?.txn;
-        Ok(found.and_then(|mut it| Some(it.responses.pop()?.response_range?.kvs.pop()?.value)))
+        Ok(found.and_then(|mut txn| Some(txn.responses.pop()?.response_range?.kvs.pop()?.value)))
     }
 
     /// Sends a query to the members, one after another, until one answers.
@@ -214,8 +221,10 @@ impl Gateway {
 impl Drop for Gateway {
     fn drop(&mut self) {
         self.submissions.close();
-        // A panic has been reported already.
-        let _ = self.thread.take().map(JoinHandle::join);
+        if let Some(thread) = self.thread.take() {
+            // A panic has been reported already.
+            let _ = thread.join();
+        }
     }
 }
 
@@ -230,7 +239,10 @@ impl Backend for Gateway {
     fn call<'a>(&'a self, command: &'a Command, key: Option<&'a str>) -> BoxFuture<'a, Vec<u8>> {
         Box::pin(async move {
             // A client that gives a key expects a single result, however often it asks.
-            let lease = command.keep_alive.as_ref().filter(|_| key.is_none()).map(|it| it.id);
+            let lease = match &command.keep_alive {
+                Some(renewal) if key.is_none() => Some(renewal.id),
+                Some(_) | None => None,
+            };
             let ticket = self.enqueue(command, key, lease).await?;
             let late = async {
                 smol::Timer::after(write_timeout(command.encoded_len()) - WRITE_TIMEOUT_MARGIN)

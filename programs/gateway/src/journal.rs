@@ -125,15 +125,14 @@ impl Journal {
         key: Option<IdempotencyKeyHash>,
         call: &[u8],
     ) -> Result<Result<StoredCall, Error>, Fault> {
-        let refuse = |code, why| Ok(Err(Error::Refused(Refusal::new(code, why).to_bytes())));
         let key = key.map(|key| (key, digest(call)));
-        if let Some(number) =
-            key.map(|(key, _)| self.call_by_idempotency_key.get(txn, &key)).transpose()?.flatten()
+        if let Some((key_hash, _)) = key
+            && let Some(number) = self.call_by_idempotency_key.get(txn, &key_hash)?
         {
             let known = self.entry(txn, number)?;
             if known.key != key {
                 let message = "this Idempotency-Key was used for another request";
-                return refuse(Code::AlreadyExists, message);
+                return Ok(Err(refused(Code::AlreadyExists, message)));
             }
             return Ok(Ok((number, known.state.ok())));
         }
@@ -141,10 +140,12 @@ impl Journal {
             || head.waiting_bytes >= UNCONFIRMED_BYTES_MAX
         {
             let message = "too many writes wait in this gateway; this one is not taken";
-            return refuse(Code::ResourceExhausted, message);
+            return Ok(Err(refused(Code::ResourceExhausted, message)));
         }
-        key.iter()
-            .try_for_each(|(key, _)| self.call_by_idempotency_key.put(txn, key, &head.next))?;
+
+        if let Some((key_hash, _)) = key {
+            self.call_by_idempotency_key.put(txn, &key_hash, &head.next)?;
+        }
         self.calls.put(txn, &head.next, &encode_row(&Entry { key, state: Err(call.to_vec()) }))?;
         head.waiting_bytes += call.len() as u64;
         head.next += 1;
@@ -156,7 +157,8 @@ impl Journal {
     pub(crate) fn next_unconfirmed_group(&self, range: u64) -> Result<CallGroup, Fault> {
         let mut group =
             CallGroup { range, owner: self.head.owner, first: self.head.done, calls: Vec::new() };
-        let (txn, mut bytes) = (self.env.read_txn()?, group.bytes() + size_of::<Signature>());
+        let txn = self.env.read_txn()?;
+        let mut bytes = group.bytes() + size_of::<Signature>();
         for row in self.calls.range(&txn, &(self.head.done..))?.take(GROUP_MAX) {
             let call = decode_row::<Entry>(row?.1)?.state.err().unwrap_or_default();
             bytes += CallGroup::bytes_of(&call);
@@ -175,15 +177,14 @@ impl Journal {
                 let Entry { key, state } = journal.entry(txn, head.done)?;
                 head.waiting_bytes -= state.err().map_or(0, |call| call.len() as u64);
                 let state = Ok(outcome.clone().unless(outcome.bytes() > STORED_RESULT_BYTES_MAX));
-                match key {
-                    Some(_) => {
-                        journal.calls.put(txn, &head.done, &encode_row(&Entry { key, state }))?
-                    }
-                    None => _ = journal.calls.delete(txn, &head.done)?,
+                if key.is_some() {
+                    journal.calls.put(txn, &head.done, &encode_row(&Entry { key, state }))?;
+                } else {
+                    journal.calls.delete(txn, &head.done)?;
                 }
-                head.done
-                    .checked_sub(UNCONFIRMED_CALLS_MAX)
-                    .map_or(Ok(()), |old| journal.forget_call(txn, old))?;
+                if let Some(old) = head.done.checked_sub(UNCONFIRMED_CALLS_MAX) {
+                    journal.forget_call(txn, old)?;
+                }
                 head.done += 1;
             }
             Ok(())
@@ -206,13 +207,9 @@ impl Journal {
     }
 
     fn forget_call(&self, txn: &mut RwTxn<'_>, number: u64) -> Result<(), Fault> {
-        if let Some((key, _)) = self
-            .calls
-            .get(txn, &number)?
-            .map(decode_row::<Entry>)
-            .transpose()?
-            .and_then(|it| it.key)
-        {
+        let Some(row) = self.calls.get(txn, &number)? else { return Ok(()) };
+        let entry: Entry = decode_row(row)?;
+        if let Some((key, _)) = entry.key {
             self.call_by_idempotency_key.delete(txn, &key)?;
             self.calls.delete(txn, &number)?;
         }
@@ -227,13 +224,18 @@ impl Journal {
         &mut self,
         work: impl FnOnce(&Journal, &mut RwTxn<'_>, &mut Head) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
-        let (mut txn, mut head) = (self.env.write_txn()?, self.head.clone());
+        let mut txn = self.env.write_txn()?;
+        let mut head = self.head.clone();
         let result = work(self, &mut txn, &mut head)?;
         self.meta.put(&mut txn, HEAD_KEY, &encode_row(&head))?;
         txn.commit()?;
         self.head = head;
         Ok(result)
     }
+}
+
+fn refused(code: Code, message: &str) -> Error {
+    Error::Refused(Refusal::new(code, message).to_bytes())
 }
 
 #[allow(clippy::disallowed_methods, reason = "a key must be random")]
@@ -258,12 +260,12 @@ fn encode_row(value: &impl Serialize) -> Vec<u8> {
 fn decode_row<T: Serialize + DeserializeOwned>(row: &[u8]) -> Result<T, Fault> {
     let value = decode(row)?;
     let expected = encode_row(&value);
-    match row == expected || row == &expected[..expected.len() - CHECKSUM_BYTES] {
-        true => Ok(value),
-        false => Err(Fault::Broken(
+    if row != expected && row != &expected[..expected.len() - CHECKSUM_BYTES] {
+        return Err(Fault::Broken(
             "a row of the gateway's database is damaged; check the disk".to_owned(),
-        )),
+        ));
     }
+    Ok(value)
 }
 
 #[cfg(test)]

@@ -63,7 +63,7 @@ impl WaitingRenewals {
             for ((number, _), response) in calls.into_iter().zip(responses) {
                 let Some((_, client)) = self.by_call.borrow_mut().remove(&number) else { continue };
                 // If the lease is unknown, its grant may still wait in the journal.
-                if LeaseResponse::decode(&response[..]).is_ok_and(|it| it.ttl > 0) {
+                if LeaseResponse::decode(&response[..]).is_ok_and(|lease| lease.ttl > 0) {
                     let _ = client.try_send(Outcome::Done(response));
                 }
             }
@@ -84,7 +84,7 @@ impl WaitingRenewals {
                 return waiting
                     .iter()
                     .take(GROUP_MAX)
-                    .map(|(number, it)| (*number, it.0))
+                    .map(|(number, (lease, _))| (*number, *lease))
                     .collect();
             }
         }

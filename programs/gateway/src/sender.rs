@@ -53,25 +53,27 @@ impl MemberClient {
 
     /// How many calls of a range have run, counting all that are final at any member.
     async fn count_calls_run(&self, range: u64) -> Result<u64, Error> {
-        let unavailable = |why: &str| Error::Unavailable(why.to_owned());
         let fresh = Some(Query { fresh: true, ..Query::default() }.encode_to_vec().into());
         let (member, found) =
             self.servers.ask(&self.url_path("query"), fresh, READ_TIMEOUT).await?;
-        if !Found::decode(found).is_ok_and(|it| it.refusal.is_empty()) {
+        if !Found::decode(found).is_ok_and(|found| found.refusal.is_empty()) {
             self.servers.fail_over_from(member);
-            return Err(unavailable("a member cannot tell whether it is up to date"));
+            return Err(Error::Unavailable("a member cannot tell whether it is up to date".into()));
         }
         let (other, epoch) = self.servers.ask(&self.url_path("epoch"), None, READ_TIMEOUT).await?;
-        let epoch = serde_json::from_slice::<Epoch>(&epoch).ok().filter(|_| other == member);
-        let epoch =
-            epoch.ok_or_else(|| unavailable("a member has not said which writes have run"))?;
-        Ok(epoch.ranges.get(&range).copied().unwrap_or(0))
+        match serde_json::from_slice::<Epoch>(&epoch) {
+            Ok(epoch) if other == member => Ok(epoch.ranges.get(&range).copied().unwrap_or(0)),
+            Ok(_) | Err(_) => {
+                Err(Error::Unavailable("a member has not said which writes have run".into()))
+            }
+        }
     }
 
     /// The longest call that the members take.
     pub(crate) async fn fetch_call_bytes_max(&self) -> Result<usize, Error> {
         let document: Value = self.fetch_epoch_document().await?;
-        let bytes = document["call_bytes_max"].as_u64().and_then(|it| usize::try_from(it).ok());
+        let bytes =
+            document["call_bytes_max"].as_u64().and_then(|bytes| usize::try_from(bytes).ok());
         bytes.ok_or_else(|| {
             Error::Unavailable("a member has not said how long a call may be".into())
         })
@@ -145,11 +147,13 @@ impl<'a> Worker<'a> {
         while let Ok(first) = submissions.recv().await {
             let more = std::iter::from_fn(|| submissions.try_recv().ok());
             let all: Vec<_> = std::iter::once(first).chain(more.take(ranges::GROUP_MAX)).collect();
-            let numbers =
-                self.journal.borrow_mut().add(all.iter().map(|it| (it.key, &it.call[..])))?;
+            let numbers = self
+                .journal
+                .borrow_mut()
+                .add(all.iter().map(|submission| (submission.key, &submission.call[..])))?;
             for (submission, stored) in all.into_iter().zip(numbers) {
                 // Its client may have gone.
-                let _ = submission.stored.try_send(stored.clone().map(|it| it.0));
+                let _ = submission.stored.try_send(stored.clone().map(|(number, _)| number));
                 match stored {
                     Ok((_, Some(outcome))) => _ = submission.result.try_send(outcome),
                     Ok((number, None)) => self.add_waiter(number, submission),
@@ -168,7 +172,7 @@ impl<'a> Worker<'a> {
         }
         let mut waiting = self.waiters_by_call.borrow_mut();
         let clients = waiting.entry(number).or_default();
-        clients.retain(|it| !it.is_closed());
+        clients.retain(|client| !client.is_closed());
         clients.push(result);
     }
 
@@ -177,9 +181,10 @@ impl<'a> Worker<'a> {
         loop {
             let head = self.journal.borrow().head.clone();
             let Some(range) = head.range else {
-                let report = |why| self.nodes.set_stall_reason(why);
-                let lease = async || self.coordinator().allocate_range_id(head.owner).await;
-                let range = retry("no range is leased yet", report, lease).await;
+                let range = self.retry_while_stalled("no range is leased yet", async || {
+                    self.coordinator().allocate_range_id(head.owner).await
+                });
+                let range = range.await;
                 log::info!("the gateway has range {range}");
                 self.journal.borrow_mut().set_range_id(Some(range))?;
                 continue;
@@ -217,17 +222,19 @@ impl<'a> Worker<'a> {
     /// one for a repeat, and the first signature that a range sees moves it back. The groups sent
     /// here are empty, and change nothing.
     async fn check_not_restored(&self, range: u64, head: &Head) -> Result<(), Fault> {
-        let report = |why| self.nodes.set_stall_reason(why);
-        let count = async || self.nodes.count_calls_run(range).await;
-        let calls_run = retry("no member takes writes", report, count).await;
-        let probe = |first| CallGroup { range, owner: head.owner, first, calls: Vec::new() };
+        let calls_run = self
+            .retry_while_stalled("no member takes writes", async || {
+                self.nodes.count_calls_run(range).await
+            })
+            .await;
+        let probe = CallGroup { range, owner: head.owner, first: head.done, calls: Vec::new() };
         let is_restored = if calls_run > head.next {
             // Before our first write, the range may turn out to be another gateway's.
-            head.done > 0 || self.send_group(&probe(u64::MAX), true).await != GroupResult::Taken
+            let probe = CallGroup { first: u64::MAX, ..probe };
+            head.done > 0 || self.send_group(&probe, true).await != GroupResult::Taken
         } else {
             // After a crash, only the last group can have run without our knowledge.
-            calls_run > head.done
-                && self.send_group(&probe(head.done), false).await == GroupResult::Used
+            calls_run > head.done && self.send_group(&probe, false).await == GroupResult::Used
         };
         if is_restored { Err(unexpected_call(range, head.done)) } else { Ok(()) }
     }
@@ -235,18 +242,24 @@ impl<'a> Worker<'a> {
     /// Asks until the group has run, or each member that answers has said that it cannot.
     async fn send_group(&self, group: &CallGroup, should_sign: bool) -> GroupResult {
         let mut body = ranges::encode(group);
-        if let Some(key) = self.journal.borrow().key.as_ref().filter(|_| should_sign) {
+        if should_sign && let Some(key) = &self.journal.borrow().key {
             let topic = format!("{}:{}", Store::NAME, self.nodes.space);
             body.extend(ranges::encode(&key.sign(&topic, group)));
         }
-        let (path, body) = (self.nodes.url_path("calls"), hyper::body::Bytes::from(body));
-        let (servers, mut time, mut refusers) =
-            (&self.nodes.servers, ANSWER_TIMEOUT, BTreeSet::new());
+        let body = hyper::body::Bytes::from(body);
+
+        let path = self.nodes.url_path("calls");
+        let servers = &self.nodes.servers;
+        let mut time = ANSWER_TIMEOUT;
+        let mut refusers = BTreeSet::new();
         // A long call may wait for the member's quota. Asking the next would only use up that one's.
         let least = (group.bytes() > CALL_BYTES_MAX).then(|| write_timeout(group.bytes()));
         let attempt = async || {
             let answer = servers.ask(&path, Some(body.clone()), least.unwrap_or(time)).await;
-            let (at, answer) = answer.inspect_err(|_| time = ANSWER_TIMEOUT_MAX.min(2 * time))?;
+            if answer.is_err() {
+                time = ANSWER_TIMEOUT_MAX.min(2 * time);
+            }
+            let (at, answer) = answer?;
             match ranges::decode(&answer) {
                 Ok(GroupResult::All(outcomes)) if outcomes.len() == group.calls.len() => {
                     return Ok(GroupResult::All(outcomes));
@@ -259,7 +272,16 @@ impl<'a> Worker<'a> {
             servers.fail_over_from(at);
             Err(Error::Unavailable("a member has not run them".to_owned()))
         };
-        retry("no member takes writes", |why| self.nodes.set_stall_reason(why), attempt).await
+        self.retry_while_stalled("no member takes writes", attempt).await
+    }
+
+    /// Retries a step that all writes wait for. Clients that time out are told why it fails.
+    async fn retry_while_stalled<T>(
+        &self,
+        what: &str,
+        attempt: impl AsyncFnMut() -> Result<T, Error>,
+    ) -> T {
+        retry(what, |why| self.nodes.set_stall_reason(why), attempt).await
     }
 
     fn confirm(&self, first: u64, outcomes: Vec<Outcome>) -> Result<(), Fault> {
@@ -268,7 +290,9 @@ impl<'a> Worker<'a> {
         for (number, outcome) in (first..).zip(&outcomes) {
             self.renewals.remove(number);
             let clients = self.waiters_by_call.borrow_mut().remove(&number);
-            clients.iter().flatten().for_each(|client| _ = client.try_send(outcome.clone()));
+            for client in clients.iter().flatten() {
+                let _ = client.try_send(outcome.clone());
+            }
         }
         self.calls_confirmed.raise();
         self.journal.borrow_mut().confirm(&outcomes)
@@ -297,7 +321,8 @@ impl<'a> Worker<'a> {
 
 fn unexpected_call(range: u64, number: u64) -> Fault {
     Fault::Broken(format!(
-        "the members do not expect call {number} of range {range}: this directory is a copy, a backup, or of another network"
+        "the members do not expect call {number} of range {range}: \
+         this directory is a copy, a backup, or of another network"
     ))
 }
 
@@ -316,7 +341,8 @@ async fn retry<T>(
             }
             Err(Error::Unavailable(why) | Error::Stopped(why)) if logged.as_ref() != Some(&why) => {
                 report(Some(format!("{what}: {why}")));
-                log::warn!("{what}: {}", logged.insert(why))
+                log::warn!("{what}: {why}");
+                logged = Some(why);
             }
             Err(_) => {}
         }

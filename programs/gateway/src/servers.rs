@@ -47,11 +47,13 @@ impl FailoverServers {
         body: Option<Bytes>,
         time: Duration,
     ) -> Result<(usize, Bytes), Error> {
-        let (first, mut reasons, mut refusals) =
-            (self.preferred_index.load(Ordering::Relaxed), Vec::new(), 0);
-        for at in (0..self.len()).map(|it| (first + it) % self.len()) {
+        let first = self.preferred_index.load(Ordering::Relaxed);
+        let mut reasons = Vec::new();
+        let mut refusals = 0;
+        for at in (0..self.len()).map(|offset| (first + offset) % self.len()) {
             let method = if body.is_some() { Method::POST } else { Method::GET };
-            let (server, request) = (&self.list[at], Request::builder().method(method).uri(path));
+            let server = &self.list[at];
+            let request = Request::builder().method(method).uri(path);
             let answer = within(time, server.fetch((request, body.clone().unwrap_or_default())));
             match answer.or(fail_when_silent(server, time)).await {
                 Ok((StatusCode::OK, answer)) => {
@@ -70,9 +72,8 @@ impl FailoverServers {
             }
             self.fail_over_from(at);
         }
-        Err(if refusals == self.len() { Error::Stopped } else { Error::Unavailable }(
-            reasons.join("; "),
-        ))
+        let why = reasons.join("; ");
+        Err(if refusals == self.len() { Error::Stopped(why) } else { Error::Unavailable(why) })
     }
 
     /// Makes the server after the one at this index the first to be asked.
@@ -97,7 +98,10 @@ async fn fail_when_silent<T>(server: &Server, time: Duration) -> Result<T, Error
 fn error_message(status: StatusCode, answer: &[u8]) -> String {
     let answer: Value = serde_json::from_slice(answer).unwrap_or_default();
     let message = answer["error"]["message"].as_str().or(answer["message"].as_str());
-    message.map_or_else(|| status.to_string(), |it| it.chars().take(200).collect())
+    match message {
+        Some(message) => message.chars().take(200).collect(),
+        None => status.to_string(),
+    }
 }
 
 #[cfg(test)]

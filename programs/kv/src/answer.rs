@@ -79,11 +79,18 @@ impl AnswerBudget {
 
 /// Whether a transaction has a step that could return many keys.
 pub fn may_return_many_keys(txn: &TxnRequest) -> bool {
-    let is_long =
-        |end: &[u8], limit: i64| !end.is_empty() && !(1..=SMALL_ANSWER_KEYS_MAX).contains(&limit);
     txn.success.iter().chain(&txn.failure).any(|step| {
-        step.request_range.iter().any(|it| !it.count_only && is_long(&it.range_end, it.limit))
-            || step.request_delete_range.iter().any(|it| it.prev_kv && is_long(&it.range_end, 0))
+        step.request_range
+            .iter()
+            .any(|range| !range.count_only && is_long_range(&range.range_end, range.limit))
+            || step
+                .request_delete_range
+                .iter()
+                .any(|delete| delete.prev_kv && is_long_range(&delete.range_end, 0))
             || step.request_txn.iter().any(may_return_many_keys)
     })
+}
+
+fn is_long_range(end: &[u8], limit: i64) -> bool {
+    !end.is_empty() && !(1..=SMALL_ANSWER_KEYS_MAX).contains(&limit)
 }

@@ -37,12 +37,17 @@ pub fn check(txn: &TxnRequest) -> Result<(), Fault> {
 
 pub(crate) fn check_by_rule(txn: &TxnRequest, rule: KeyRule) -> Result<(), Fault> {
     check_steps(txn, TXN_STEPS_MAX, rule)?;
-    collect_writes(&txn.success).and(collect_writes(&txn.failure)).map(drop)
+    collect_writes(&txn.success)?;
+    collect_writes(&txn.failure)?;
+    Ok(())
 }
 
 /// The fuel for checking a transaction. Each of its puts is compared with each of its deletes.
 pub(crate) fn validation_fuel(txn: &TxnRequest) -> u64 {
-    let (mut steps, mut puts, mut deletes, mut left) = (0, 0, 0, vec![txn]);
+    let mut steps = 0;
+    let mut puts = 0;
+    let mut deletes = 0;
+    let mut left = vec![txn];
     while let Some(txn) = left.pop() {
         for step in txn.success.iter().chain(&txn.failure) {
             steps += 1;
@@ -78,7 +83,7 @@ pub fn is_read_only(txn: &TxnRequest) -> bool {
 fn check_steps(txn: &TxnRequest, steps_max: usize, rule: KeyRule) -> Result<(), Fault> {
     let count = txn.compare.len().max(txn.success.len()).max(txn.failure.len());
     require(count <= steps_max, refusal::TOO_MANY_STEPS)?;
-    txn.compare.iter().try_for_each(|it| check_key(&it.key, rule))?;
+    txn.compare.iter().try_for_each(|compare| check_key(&compare.key, rule))?;
     txn.success.iter().chain(&txn.failure).try_for_each(|step| {
         let RequestOp { request_range, request_put, request_delete_range, request_txn } = step;
         match (request_range, request_put, request_delete_range, request_txn) {
@@ -101,17 +106,22 @@ fn check_key(key: &[u8], rule: KeyRule) -> Result<(), Fault> {
 /// without an end, and one in a nested transaction after another that puts.
 fn collect_writes(steps: &[RequestOp]) -> Result<WriteSet<'_>, Fault> {
     let deletes = steps.iter().filter_map(|step| step.request_delete_range.as_ref());
-    let deletes = deletes.filter(|it| it.range_end != [0]);
-    let deletes = deletes.map(|it| KeyRange { key: &it.key, end: &it.range_end }).collect();
+    let deletes = deletes.filter(|delete| delete.range_end != [0]);
+    let deletes =
+        deletes.map(|delete| KeyRange { key: &delete.key, end: &delete.range_end }).collect();
     let mut all = WriteSet { puts: BTreeSet::new(), deletes };
     for txn in steps.iter().filter_map(|step| step.request_txn.as_ref()) {
         // Only one branch of a transaction runs, so both may put the same key.
-        let (one, other) = (collect_writes(&txn.success)?, collect_writes(&txn.failure)?);
-        one.puts.union(&other.puts).try_for_each(|key| all.put(key))?;
-        all.deletes.extend(one.deletes.into_iter().chain(other.deletes));
+        let success = collect_writes(&txn.success)?;
+        let failure = collect_writes(&txn.failure)?;
+        for key in success.puts.union(&failure.puts) {
+            all.put(key)?;
+        }
+        all.deletes.extend(success.deletes.into_iter().chain(failure.deletes));
     }
-    let mut puts = steps.iter().filter_map(|step| step.request_put.as_ref());
-    puts.try_for_each(|put| all.put(&put.key))?;
+    for put in steps.iter().filter_map(|step| step.request_put.as_ref()) {
+        all.put(&put.key)?;
+    }
     Ok(all)
 }
 
@@ -130,6 +140,7 @@ impl KeyRule {
 impl<'a> WriteSet<'a> {
     fn put(&mut self, key: &'a [u8]) -> Result<(), Fault> {
         let is_deleted = self.deletes.iter().any(|span| span.contains(key));
-        require(self.puts.insert(key) && !is_deleted, refusal::DUPLICATE_KEY)
+        let is_new = self.puts.insert(key);
+        require(is_new && !is_deleted, refusal::DUPLICATE_KEY)
     }
 }

@@ -36,16 +36,16 @@ impl KeyCountCache {
         span: KeyRange<'_>,
         revision: i64,
     ) -> Result<Option<i64>, Fault> {
-        let is_earlier = |it: &&mut CachedCount| {
-            (it.revision, &it.range_end[..]) == (revision, span.end) && *it.range_start <= *span.key
-        };
-        let nearest = self
-            .0
-            .iter_mut()
-            .filter(is_earlier)
-            .max_by(|one, other| one.range_start.cmp(&other.range_start));
         // A start key beyond the range's end would subtract keys that the list does not have.
-        let Some(page) = nearest.filter(|_| span.contains(span.key) && has_short_bounds(span))
+        if !span.contains(span.key) || !has_short_bounds(span) {
+            return Ok(None);
+        }
+        let earlier_pages = self.0.iter_mut().filter(|page| {
+            page.revision == revision
+                && page.range_end == span.end
+                && *page.range_start <= *span.key
+        });
+        let Some(page) = earlier_pages.max_by(|one, other| one.range_start.cmp(&other.range_start))
         else {
             return Ok(None);
         };
@@ -63,8 +63,12 @@ impl KeyCountCache {
     /// Caches the number of keys that was counted for the first page of a list.
     pub(crate) fn remember(&mut self, span: KeyRange<'_>, revision: i64, key_count: i64) {
         if key_count >= KEY_COUNT_TO_CACHE_MIN && has_short_bounds(span) {
-            let (range_start, range_end) = (span.key.to_vec(), span.end.to_vec());
-            self.0.push_back(CachedCount { range_start, range_end, revision, key_count });
+            self.0.push_back(CachedCount {
+                range_start: span.key.to_vec(),
+                range_end: span.end.to_vec(),
+                revision,
+                key_count,
+            });
         }
         if self.0.len() > CACHED_COUNTS_MAX {
             self.0.pop_front();

@@ -51,11 +51,12 @@ pub(crate) fn read_page(
     from: [u8; 8],
     count: usize,
 ) -> Result<BTreeMap<[u8; 8], Lease>, Fault> {
-    let lease = |(key, value): (&[u8], &[u8])| {
-        Ok((decode_i64(&key[1..])?.to_be_bytes(), Lease::decode(value)?))
-    };
-    let rows = state.range(&row_key(LEASE_PREFIX, &[&from]), &[LEASE_PREFIX + 1])?;
-    rows.take(count).map(|it| lease(it?)).collect()
+    let mut page = BTreeMap::new();
+    for row in state.range(&row_key(LEASE_PREFIX, &[&from]), &[LEASE_PREFIX + 1])?.take(count) {
+        let (key, value) = row?;
+        page.insert(decode_i64(&key[1..])?.to_be_bytes(), Lease::decode(value)?);
+    }
+    Ok(page)
 }
 
 pub(crate) fn grant(
@@ -67,12 +68,8 @@ pub(crate) fn grant(
     require(request.id != 0, refusal::LEASE_NOT_FOUND)?;
     require(request.ttl <= TTL_SECONDS_MAX, refusal::TTL_TOO_LARGE)?;
     require(find(state, request.id)?.is_none(), refusal::LEASE_EXISTS)?;
-    renew(
-        state,
-        request.id,
-        Lease { ttl_seconds: request.ttl.max(TTL_SECONDS_MIN), expires_ms: 0 },
-        now_ms,
-    )
+    let lease = Lease { ttl_seconds: request.ttl.max(TTL_SECONDS_MIN), expires_ms: 0 };
+    renew(state, request.id, lease, now_ms)
 }
 
 pub(crate) fn keep_alive(
@@ -94,13 +91,8 @@ pub(crate) fn revoke(state: &mut State<'_>, id: i64) -> Result<(), Fault> {
     let mut writer = RevisionWriter::new(state)?;
     state.run_prepaid(|state| {
         loop {
-            let Some(key) = attached_keys(state, id)?
-                .next()
-                .transpose()?
-                .map(|it| row_key(KEY_VALUE_PREFIX, &[it]))
-            else {
-                return Ok(());
-            };
+            let Some(attached) = attached_keys(state, id)?.next() else { return Ok(()) };
+            let key = row_key(KEY_VALUE_PREFIX, &[attached?]);
             let old = state
                 .get(&key)?
                 .ok_or_else(|| Fault::Broken("a lease's key is missing".to_owned()))?;
@@ -123,17 +115,15 @@ pub(crate) fn expire(state: &mut State<'_>, expiry: &Expiry, now_ms: u64) -> Res
 
 /// The ids and expiry times of the `count` leases that expire first.
 pub fn next_expiries(state: &State<'_>, count: usize) -> Result<Vec<Expiry>, Fault> {
-    let expiry = |key: &[u8]| {
-        Ok(Expiry {
+    let mut expiries = Vec::new();
+    for row in state.range(&[LEASE_EXPIRY_PREFIX], &[LEASE_EXPIRY_PREFIX + 1])?.take(count) {
+        let (key, _) = row?;
+        expiries.push(Expiry {
             at_ms: decode_u64(&key[1..])?,
             id: decode_i64(key.get(9..).unwrap_or_default())?,
-        })
-    };
-    state
-        .range(&[LEASE_EXPIRY_PREFIX], &[LEASE_EXPIRY_PREFIX + 1])?
-        .take(count)
-        .map(|it| expiry(it?.0))
-        .collect()
+        });
+    }
+    Ok(expiries)
 }
 
 /// Answers a request for a lease's remaining time, which it gets from `left_ms`.
@@ -143,21 +133,25 @@ pub(crate) fn time_to_live(
     budget: &mut AnswerBudget,
     left_ms: impl Fn(i64, Lease) -> u64,
 ) -> Result<LeaseTimeToLiveResponse, Fault> {
-    let (id, lease) = (request.id, find(state, request.id)?);
-    let left = |it: Lease| {
-        i64::try_from(left_ms(id, it) / 1000).unwrap_or(it.ttl_seconds).min(it.ttl_seconds)
+    let id = request.id;
+    let lease = find(state, id)?;
+    let attached = attached_keys(state, id)?;
+    let header = ResponseHeader::at(rows::revision(state)?);
+    let granted_ttl = lease.map_or(0, |lease| lease.ttl_seconds);
+    let ttl = match lease {
+        Some(lease) => {
+            i64::try_from(left_ms(id, lease) / 1000).unwrap_or(granted_ttl).min(granted_ttl)
+        }
+        None => -1,
     };
-    let within_budget = |key: Result<&[u8], Fault>| {
-        key.and_then(|it| budget.spend(it.len() + 2).map(|()| it.to_vec()))
-    };
-    let keys = attached_keys(state, id)?.take_while(|_| request.keys).map(within_budget);
-    Ok(LeaseTimeToLiveResponse {
-        header: ResponseHeader::at(rows::revision(state)?),
-        id,
-        ttl: lease.map_or(-1, left),
-        granted_ttl: lease.map_or(0, |it| it.ttl_seconds),
-        keys: keys.collect::<Result<_, _>>()?,
-    })
+
+    let mut keys = Vec::new();
+    for key in attached.take_while(|_| request.keys) {
+        let key = key?;
+        budget.spend(key.len() + 2)?;
+        keys.push(key.to_vec());
+    }
+    Ok(LeaseTimeToLiveResponse { header, id, ttl, granted_ttl, keys })
 }
 
 pub(crate) fn list_leases(
@@ -196,7 +190,7 @@ fn attached_keys<'s>(
 ) -> Result<impl Iterator<Item = Result<&'s [u8], Fault>> + use<'s>, Fault> {
     let start = row_key(LEASE_ATTACHMENT_PREFIX, &[&id.to_be_bytes()]);
     let rows = state.range(&start, &[LEASE_ATTACHMENT_PREFIX + 1])?;
-    Ok(rows.map_while(move |it| it.map(|(key, _)| key.strip_prefix(&start[..])).transpose()))
+    Ok(rows.map_while(move |row| row.map(|(key, _)| key.strip_prefix(&start[..])).transpose()))
 }
 
 fn expiry_row_key(id: i64, lease: Lease) -> Vec<u8> {
@@ -204,5 +198,5 @@ fn expiry_row_key(id: i64, lease: Lease) -> Vec<u8> {
 }
 
 fn decode_u64(bytes: &[u8]) -> Result<u64, Fault> {
-    decode_i64(bytes).map(|it| u64::from_be_bytes(it.to_be_bytes()))
+    decode_i64(bytes).map(|signed| u64::from_be_bytes(signed.to_be_bytes()))
 }

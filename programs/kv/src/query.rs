@@ -59,8 +59,9 @@ impl Reader {
         limit: AnswerLimit,
     ) -> Result<Option<Found>, Fault> {
         let mut counts = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
-        let left_ms = |id, lease| self.with_timers(|timers| timers.left_ms(id, lease, now));
-        answer(state, query, limit, Some(&mut counts), left_ms)
+        answer(state, query, limit, Some(&mut counts), |id, lease| {
+            self.with_timers(|timers| timers.left_ms(id, lease, now))
+        })
     }
 
     /// Runs `work` while holding the lock on the lease timers.
@@ -88,7 +89,9 @@ fn answer(
     if let Some(request) = &query.time_to_live {
         found.time_to_live = Some(lease::time_to_live(state, request, &mut budget, left_ms)?);
     }
-    found.leases = query.leases.then(|| lease::list_leases(state, &mut budget)).transpose()?;
+    if query.leases {
+        found.leases = Some(lease::list_leases(state, &mut budget)?);
+    }
     poll_watches(state, &query.watches, limit, &mut found)?;
     Ok((query.watches.is_empty() || !found.news.is_empty()).then_some(found))
 }
@@ -101,15 +104,17 @@ fn poll_watches(
 ) -> Result<(), Fault> {
     // The watches that are farthest behind come first, since one answer is limited in size.
     let mut behind: Vec<_> =
-        watches.iter().filter(|it| it.start_revision <= found.revision).collect();
+        watches.iter().filter(|watch| watch.start_revision <= found.revision).collect();
     behind.sort_by_key(|watch| watch.start_revision);
-    let (mut bytes, mut read_bytes) = (0, 0);
+    let mut bytes = 0;
+    let mut read_bytes = 0;
     for watch in behind {
         let compacted = rows::compacted_revision(state)?;
         let mut news = WatchResponse { watch_id: watch.watch_id, ..WatchResponse::default() };
         let mut next = 0;
         if watch.start_revision < compacted {
-            (news.canceled, news.compact_revision) = (true, compacted);
+            news.canceled = true;
+            news.compact_revision = compacted;
         } else if bytes < limit.memory_bytes.min(EVENT_BYTES_PER_QUERY_MAX)
             && read_bytes < HISTORY_BYTES_PER_QUERY_MAX
         {
@@ -123,12 +128,15 @@ fn poll_watches(
                 require(limit.is_last_try, refusal::ANSWER_TOO_LARGE)?;
                 // A revision is sent whole or not at all. We report a compaction, because clients
                 // react to that by reading the keys again.
-                (news.canceled, news.compact_revision) = (true, changes.next + 1);
+                news.canceled = true;
+                news.compact_revision = changes.next + 1;
                 news.cancel_reason =
                     format!("revision {} has too many changes for a watch", changes.next);
             }
-            (bytes, read_bytes) = (bytes + changes.bytes, read_bytes + changes.history_bytes_read);
-            (news.events, next) = (changes.events, changes.next);
+            bytes += changes.bytes;
+            read_bytes += changes.history_bytes_read;
+            news.events = changes.events;
+            next = changes.next;
         } else {
             break;
         }

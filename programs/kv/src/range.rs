@@ -47,12 +47,13 @@ pub(crate) fn range(
         usize::try_from(request.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
     let span = KeyRange { key: &request.key, end: &request.range_end };
     let read_at = if request.revision > 0 { request.revision } else { revision };
-    let known = counts
-        .as_mut()
-        .map(|it| it.count_from_earlier_page(state, span, read_at))
-        .transpose()?
-        .flatten();
-    let (mut selection, mut count) = (KeyCollector::new(request, limit, state), 0);
+    let known = match &mut counts {
+        Some(counts) => counts.count_from_earlier_page(state, span, read_at)?,
+        None => None,
+    };
+
+    let mut selection = KeyCollector::new(request, limit, state);
+    let mut count = 0;
     versions::visit(state, span, request.revision, |version| {
         count += 1;
         if selection.wants_more() {
@@ -63,14 +64,23 @@ pub(crate) fn range(
         }
         Ok(ControlFlow::Continue(()))
     })?;
+
     let is_cut_short = selection.is_cut_short;
-    let (count, mut kvs) = (known.unwrap_or(count), selection.into_sorted());
+    let count = known.unwrap_or(count);
+    let mut kvs = selection.into_sorted();
     let more = is_cut_short || kvs.len() > limit;
-    if let Some(counts) = counts.filter(|_| more && known.is_none()) {
+    if more
+        && known.is_none()
+        && let Some(counts) = counts
+    {
         counts.remember(span, read_at, count);
     }
     kvs.truncate(limit);
-    kvs.iter_mut().filter(|_| request.keys_only).for_each(|kv| kv.value.clear());
+    if request.keys_only {
+        for kv in &mut kvs {
+            kv.value.clear();
+        }
+    }
     Ok(RangeResponse { header: ResponseHeader::at(revision), kvs, more, count })
 }
 
@@ -84,15 +94,14 @@ impl<'a> KeyCollector<'a> {
         ];
         // As in etcd, a sort target without an order sorts only the first keys.
         let sorts_all = request.sort_order != SortOrder::None as i32 || bounds != [0; 4];
-        let (max, first) = (limit.saturating_add(1), CollectedKeys::First(Vec::new()));
-        let (keys_max, keys) = match sorts_all {
+        let mut keys_max = limit.saturating_add(1);
+        let mut keys = CollectedKeys::First(Vec::new());
+        if sorts_all && state.is_before_rules_switch() {
             // Before the switch, the call must be refused unless all its keys fit into an answer.
-            true if state.is_before_rules_switch() => (usize::MAX, first),
-            true if !is_in_key_order(request) && limit < usize::MAX => {
-                (max, CollectedKeys::Sorted(BinaryHeap::new()))
-            }
-            true | false => (max, first),
-        };
+            keys_max = usize::MAX;
+        } else if sorts_all && !is_in_key_order(request) && limit < usize::MAX {
+            keys = CollectedKeys::Sorted(BinaryHeap::new());
+        }
         KeyCollector { request, keys_max, keys, is_cut_short: false }
     }
 
@@ -122,8 +131,10 @@ impl<'a> KeyCollector<'a> {
             CollectedKeys::First(keys) => keys.push(kv),
             CollectedKeys::Sorted(keys) => {
                 keys.push(SortKey(self.request, kv));
-                if keys.len() > self.keys_max {
-                    keys.pop().iter().for_each(|last| budget.refund(last.1.encoded_len()));
+                if keys.len() > self.keys_max
+                    && let Some(SortKey(_, last)) = keys.pop()
+                {
+                    budget.refund(last.encoded_len());
                 }
             }
         }
@@ -133,7 +144,7 @@ impl<'a> KeyCollector<'a> {
     fn into_sorted(self) -> Vec<KeyValue> {
         let mut keys = match self.keys {
             CollectedKeys::First(keys) => keys,
-            CollectedKeys::Sorted(keys) => keys.into_iter().map(|it| it.1).collect(),
+            CollectedKeys::Sorted(keys) => keys.into_iter().map(|SortKey(_, kv)| kv).collect(),
         };
         keys.sort_unstable_by(|one, other| compare_keys(self.request, one, other));
         keys
@@ -161,9 +172,13 @@ impl PartialEq for SortKey<'_> {
 impl Eq for SortKey<'_> {}
 
 fn passes_revision_filters(kv: &KeyValue, request: &RangeRequest) -> bool {
-    let within = |value: i64, least: i64, max: i64| value >= least && (max == 0 || value <= max);
-    within(kv.mod_revision, request.min_mod_revision, request.max_mod_revision)
-        && within(kv.create_revision, request.min_create_revision, request.max_create_revision)
+    is_within(kv.mod_revision, request.min_mod_revision, request.max_mod_revision)
+        && is_within(kv.create_revision, request.min_create_revision, request.max_create_revision)
+}
+
+/// A `max` of 0 means no upper bound.
+fn is_within(revision: i64, min: i64, max: i64) -> bool {
+    revision >= min && (max == 0 || revision <= max)
 }
 
 /// Compares two keys as the request sorts them. Ties are in ascending key order.

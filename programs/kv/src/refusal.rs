@@ -48,7 +48,8 @@ pub(crate) const DUPLICATE_KEY: EtcdError =
 pub(crate) const TOO_LARGE: EtcdError = (Code::InvalidArgument, "request is too large");
 pub(crate) const TOO_LARGE_BEFORE_SWITCH: EtcdError = (
     Code::InvalidArgument,
-    "request is too large: a write has at most 46,000 bytes until the network has the rules of version 0.3; see `hypernode status`",
+    "request is too large: a write has at most 46,000 bytes until the network has the rules of \
+     version 0.3; see `hypernode status`",
 );
 pub(crate) const UNKNOWN_COMMAND: EtcdError = (Code::InvalidArgument, "request is not understood");
 pub(crate) const LEASE_NOT_FOUND: EtcdError = (Code::NotFound, "requested lease not found");
@@ -101,7 +102,7 @@ impl Refusal {
 
 /// Fails with `refusal` unless the condition holds.
 pub(crate) fn require(holds: bool, refusal: EtcdError) -> Result<(), Fault> {
-    holds.then_some(()).ok_or_else(|| fault(refusal))
+    if holds { Ok(()) } else { Err(fault(refusal)) }
 }
 
 pub(crate) fn fault(refusal: EtcdError) -> Fault {

@@ -53,15 +53,22 @@ impl CompactionSchedule {
     /// anything. `now` is the time on a monotonic clock.
     pub fn poll(&mut self, state: &State<'_>, now: Duration) -> Result<Option<i64>, Fault> {
         self.notes.push_back((now, rows::revision(state)?));
-        let is_old = |(at, _): &(Duration, i64)| now.saturating_sub(*at) >= self.age;
-        while self.notes.get(1).is_some_and(is_old) {
+        while let Some(&(at, _)) = self.notes.get(1)
+            && now.saturating_sub(at) >= self.age
+        {
             self.notes.pop_front();
         }
         let applies =
             !self.is_only_for_new_spaces || state.get(&[BEGUN_AFTER_SWITCH_KEY])?.is_some();
         // The first write makes revision 2, and replaces nothing.
         let compacted = rows::compacted_revision(state)?.max(2);
-        let due = self.notes.front().filter(|it| applies && is_old(it)).map(|it| it.1);
-        Ok(due.filter(|revision| *revision > compacted))
+        if applies
+            && let Some(&(at, revision)) = self.notes.front()
+            && now.saturating_sub(at) >= self.age
+            && revision > compacted
+        {
+            return Ok(Some(revision));
+        }
+        Ok(None)
     }
 }

@@ -64,9 +64,11 @@ impl KeyRange<'_> {
         &self,
         state: &'s State<'_>,
     ) -> Result<impl Iterator<Item = Result<KeyValue, Fault>> + use<'s>, Fault> {
-        Ok(self
-            .rows(state)?
-            .map(|it| state.spend_fuel(DECODE_VERSION_FUEL).and_then(|()| decode(it?.1))))
+        Ok(self.rows(state)?.map(|row| {
+            state.spend_fuel(DECODE_VERSION_FUEL)?;
+            let (_, version) = row?;
+            decode(version)
+        }))
     }
 
     /// Iterates over the keys in this range, each with its current version still encoded.
@@ -76,7 +78,8 @@ impl KeyRange<'_> {
     ) -> Result<impl Iterator<Item = Result<Row<'s>, Fault>> + use<'s>, Fault> {
         // A bound may have a megabyte, and a delete comes here for each key. Bytes beyond the
         // longest key and one more cannot change which keys lie within it.
-        let [key, end] = [self.key, self.end].map(|it| &it[..it.len().min(KEY_BYTES_MAX + 1)]);
+        let key = &self.key[..self.key.len().min(KEY_BYTES_MAX + 1)];
+        let end = &self.end[..self.end.len().min(KEY_BYTES_MAX + 1)];
         let below = match end {
             [] => row_key(KEY_VALUE_PREFIX, &[key, &[0]]),
             [0] => vec![KEY_VALUE_PREFIX + 1],
@@ -84,14 +87,16 @@ impl KeyRange<'_> {
         };
         Ok(state
             .range(&row_key(KEY_VALUE_PREFIX, &[key]), &below)?
-            .map(|it| it.map(|(key, kv)| (&key[1..], kv))))
+            .map(|row| row.map(|(key, kv)| (&key[1..], kv))))
     }
 }
 
 pub(crate) fn row_key(kind: u8, parts: &[&[u8]]) -> Vec<u8> {
-    let mut key = Vec::with_capacity(1 + parts.iter().map(|it| it.len()).sum::<usize>());
+    let mut key = Vec::with_capacity(1 + parts.iter().map(|part| part.len()).sum::<usize>());
     key.push(kind);
-    parts.iter().for_each(|part| key.extend_from_slice(part));
+    for part in parts {
+        key.extend_from_slice(part);
+    }
     key
 }
 
@@ -101,8 +106,9 @@ pub(crate) fn decode<M: Message + Default>(bytes: &[u8]) -> Result<M, Fault> {
 
 /// Decodes the big-endian number in the first eight bytes.
 pub(crate) fn decode_i64(bytes: &[u8]) -> Result<i64, Fault> {
-    let decode_i64 = bytes.first_chunk().map(|bytes| i64::from_be_bytes(*bytes));
-    decode_i64.ok_or_else(|| Fault::Broken("a number is damaged".to_owned()))
+    let bytes =
+        bytes.first_chunk().ok_or_else(|| Fault::Broken("a number is damaged".to_owned()))?;
+    Ok(i64::from_be_bytes(*bytes))
 }
 
 /// Refuses a call that would add to a full store.
@@ -127,7 +133,7 @@ pub(crate) fn history<'s>(
 ) -> Result<impl Iterator<Item = Result<(i64, &'s [u8]), Fault>> + use<'s>, Fault> {
     let rows = state
         .range(&row_key(HISTORY_PREFIX, &[&from.max(0).to_be_bytes()]), &[HISTORY_PREFIX + 1])?;
-    Ok(rows.map(|it| it.and_then(|(key, value)| Ok((decode_i64(&key[1..])?, value)))))
+    Ok(rows.map(|row| row.and_then(|(key, value)| Ok((decode_i64(&key[1..])?, value)))))
 }
 
 /// The key of an encoded change, and whether the key had a version before it. Unlike decoding the
@@ -175,9 +181,11 @@ impl RevisionWriter {
     ) -> Result<(), Fault> {
         let mod_revision = self.base_revision + 1;
         let (create_revision, version) =
-            old.as_ref().map_or((mod_revision, 1), |it| (it.create_revision, it.version + 1));
+            old.as_ref().map_or((mod_revision, 1), |old| (old.create_revision, old.version + 1));
         let new = KeyValue { create_revision, mod_revision, version, ..new };
-        old.iter().try_for_each(|old| detach_lease(state, old))?;
+        if let Some(old) = &old {
+            detach_lease(state, old)?;
+        }
         state.put(&row_key(KEY_VALUE_PREFIX, &[&new.key]), &new.encode_to_vec())?;
         if new.lease != 0 {
             state.put(
@@ -206,10 +214,13 @@ impl RevisionWriter {
         let key = row_key(HISTORY_PREFIX, &[&revision, &self.change_count.to_be_bytes()]);
         state.put(&key, &event.encode_to_vec())?;
         self.change_count += 1;
-        if (self.base_revision, self.change_count) == (1, 1) && !state.is_before_rules_switch() {
+        if self.change_count > 1 {
+            return Ok(());
+        }
+        if self.base_revision == 1 && !state.is_before_rules_switch() {
             state.put(&[BEGUN_AFTER_SWITCH_KEY], &[])?;
         }
-        if self.change_count == 1 { state.put(&[REVISION_KEY], &revision) } else { Ok(()) }
+        state.put(&[REVISION_KEY], &revision)
     }
 }
 

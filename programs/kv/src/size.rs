@@ -42,9 +42,11 @@ pub fn check_command_length(bytes: usize, call_bytes_max: usize) -> Result<(), R
 
 /// How long a server waits for the result of a command of `bytes`.
 pub fn write_timeout(bytes: usize) -> Duration {
+    if bytes <= CALL_BYTES_MAX {
+        return WRITE_TIMEOUT;
+    }
     let rounds = bytes.min(COMMAND_BYTES_MAX).div_ceil(BYTES_PER_SLOW_ROUND);
-    let rounds = u32::try_from(rounds).ok().filter(|_| bytes > CALL_BYTES_MAX);
-    WRITE_TIMEOUT + SLOW_ROUND * rounds.unwrap_or(0)
+    WRITE_TIMEOUT + SLOW_ROUND * u32::try_from(rounds).unwrap_or(0)
 }
 
 /// Refuses an encoded message whose steps would take too much memory once it is decoded. What fits
@@ -55,7 +57,8 @@ pub fn check_step_count(encoded: &[u8], kind: MessageKind) -> Result<(), Fault> 
     if encoded.len() <= CALL_BYTES_MAX + 64 {
         return Ok(());
     }
-    let (mut unread, mut steps) = (vec![(encoded, kind)], 0);
+    let mut unread = vec![(encoded, kind)];
+    let mut steps = 0;
     while let Some((mut bytes, kind)) = unread.pop() {
         while let Some((tag, content)) = take_field(&mut bytes) {
             match (kind, tag) {
@@ -78,9 +81,8 @@ pub fn check_step_count(encoded: &[u8], kind: MessageKind) -> Result<(), Fault> 
 fn take_field<'a>(bytes: &mut &'a [u8]) -> Option<(u32, &'a [u8])> {
     let (tag, wire_type) = decode_key(bytes).ok()?;
     if wire_type != WireType::LengthDelimited {
-        return skip_field(wire_type, tag, bytes, DecodeContext::default())
-            .ok()
-            .map(|()| (tag, &[][..]));
+        skip_field(wire_type, tag, bytes, DecodeContext::default()).ok()?;
+        return Some((tag, &[]));
     }
     let length = usize::try_from(decode_varint(bytes).ok()?).ok()?;
     let (content, rest) = bytes.split_at_checked(length)?;

@@ -35,7 +35,7 @@ impl Program for Store {
 
     fn is_urgent(call: &[u8]) -> bool {
         call.len() <= KEEP_ALIVE_BYTES_MAX
-            && Command::decode(call).is_ok_and(|it| it.keep_alive.is_some())
+            && Command::decode(call).is_ok_and(|command| command.keep_alive.is_some())
     }
 }
 
@@ -61,8 +61,8 @@ fn run(state: &mut State<'_>, command: &Command, now_ms: u64) -> Result<Vec<u8>,
         Command { grant: Some(request), .. } => {
             return Ok(lease::grant(state, request, now_ms)?.encode_to_vec());
         }
-        Command { keep_alive: Some(it), .. } => {
-            return Ok(lease::keep_alive(state, it.id, now_ms)?.encode_to_vec());
+        Command { keep_alive: Some(request), .. } => {
+            return Ok(lease::keep_alive(state, request.id, now_ms)?.encode_to_vec());
         }
         Command { revoke: Some(request), .. } => lease::revoke(state, request.id)?,
         Command { expire: Some(expiry), .. } => lease::expire(state, expiry, now_ms)?,
@@ -85,11 +85,8 @@ fn compact(state: &mut State<'_>, revision: i64) -> Result<(), Fault> {
     require(revision <= rows::revision(state)?, refusal::FUTURE_REVISION)?;
     let end = row_key(HISTORY_PREFIX, &[&revision.to_be_bytes()]);
     loop {
-        let Some(key) =
-            state.range(&[HISTORY_PREFIX], &end)?.next().transpose()?.map(|it| it.0.to_vec())
-        else {
-            break;
-        };
+        let Some(row) = state.range(&[HISTORY_PREFIX], &end)?.next() else { break };
+        let key = row?.0.to_vec();
         state.delete(&key)?;
     }
     if !state.is_before_rules_switch() {

@@ -92,11 +92,13 @@ impl LeaseTimers {
     /// Updates the timers from the next page of leases. Call it a few times a second, each time
     /// followed by [`LeaseTimers::next_action`].
     pub fn scan(&mut self, state: &State<'_>, now: u64) -> Result<(), Fault> {
-        let pause_ms = self.scanned_at.replace(now).map_or(0, |at| now - at);
+        let pause_ms = self.scanned_at.map_or(0, |at| now - at);
+        self.scanned_at = Some(now);
         if pause_ms > STALL_THRESHOLD_MS {
             // If the timers restarted fully, an hourly stall would keep a one-day lease for ever.
             self.extend_all(now, |timer| (timer.lease_ends_at + pause_ms).max(now + GRACE_MS_MAX));
         }
+
         let from = self.scan_cursor.take().unwrap_or_default();
         let mut page = lease::read_page(state, from, LEASES_PER_SCAN + 1)?;
         self.scan_cursor = page.keys().nth(LEASES_PER_SCAN).copied();
@@ -106,6 +108,7 @@ impl LeaseTimers {
         for ended in known.filter(|id| !page.contains_key(id)).collect::<Vec<_>>() {
             self.stop(ended);
         }
+
         // However many leases there are, each scan sees those that expire soon.
         if self.scan_cursor.is_some() || from != [0; 8] {
             for Expiry { id, .. } in lease::next_expiries(state, LEASES_PER_SCAN)? {
@@ -131,17 +134,21 @@ impl LeaseTimers {
         let due: Vec<_> = due.map(|(_, id)| (*id, self.timers[id].lease)).collect();
         if !due.is_empty() {
             // An expiry call can get lost, so the timer restarts and will write it again.
-            due.iter().for_each(|(id, lease)| self.start(*id, *lease, now + lease.ttl_ms()));
-            let end = |(id, lease): ([u8; 8], Lease)| {
+            let mut calls = Vec::with_capacity(due.len());
+            for (id, lease) in due {
+                self.start(id, lease, now + lease.ttl_ms());
                 let expire = Some(Expiry { id: i64::from_be_bytes(id), at_ms: lease.expires_ms });
-                Command { expire, ..Command::default() }.encode_to_vec()
-            };
-            return Some(LeaseAction::Expire(due.into_iter().map(end).collect()));
+                calls.push(Command { expire, ..Command::default() }.encode_to_vec());
+            }
+            return Some(LeaseAction::Expire(calls));
         }
-        (self.phase == ExpiryPhase::Running && self.awaiting_barrier.first()?.0 <= now).then(|| {
-            self.phase = ExpiryPhase::AwaitingBarrier { since: now };
-            LeaseAction::Barrier(now)
-        })
+
+        let &(barrier_at, _) = self.awaiting_barrier.first()?;
+        if self.phase != ExpiryPhase::Running || barrier_at > now {
+            return None;
+        }
+        self.phase = ExpiryPhase::AwaitingBarrier { since: now };
+        Some(LeaseAction::Barrier(now))
     }
 
     /// Whether the timers still wait for the barrier that was requested at `since`.
@@ -197,12 +204,14 @@ impl LeaseTimers {
 
     /// How long a lease has left.
     pub(crate) fn left_ms(&self, id: i64, lease: Lease, now: u64) -> u64 {
-        let timer = self.timers.get(&id.to_be_bytes());
-        let timer = timer.filter(|it| it.lease == lease && self.phase != ExpiryPhase::NoQuorum);
+        let left_ms = match self.timers.get(&id.to_be_bytes()) {
+            Some(timer) if timer.lease == lease && self.phase != ExpiryPhase::NoQuorum => {
+                timer.lease_ends_at.saturating_sub(now)
+            }
+            Some(_) | None => u64::MAX,
+        };
         // A lease of ten seconds that was just granted has nine whole ones left, as in etcd.
-        timer
-            .map_or(u64::MAX, |it| it.lease_ends_at.saturating_sub(now))
-            .min(lease.ttl_ms().saturating_sub(1))
+        left_ms.min(lease.ttl_ms().saturating_sub(1))
     }
 
     /// Moves the end of each timer to `ends_at`, but at most one full TTL from now.
@@ -220,8 +229,8 @@ impl LeaseTimers {
         let next_action_at = lease_ends_at - barrier_lead_ms(lease);
         self.timers.insert(id, Timer { lease, lease_ends_at, next_action_at });
         self.awaiting_barrier.insert((next_action_at, id));
-        if let Some(&(_, last)) =
-            self.awaiting_barrier.last().filter(|_| self.timers.len() > TIMERS_MAX)
+        if self.timers.len() > TIMERS_MAX
+            && let Some(&(_, last)) = self.awaiting_barrier.last()
         {
             self.stop(last);
         }
