@@ -145,6 +145,7 @@ pub(crate) fn time_to_live(
         None => -1,
     };
 
+    // The first row is read even if the request asks for no keys.
     let mut keys = Vec::new();
     for key in attached.take_while(|_| request.keys) {
         let key = key?;

@@ -33,18 +33,24 @@ pub(crate) fn run(
 ) -> Result<TxnResponse, Fault> {
     state.spend_fuel(check::validation_fuel(txn))?;
     check::check_by_rule(txn, KeyRule::of(state))?;
-    let (path, mut writer) = (ChosenBranch::choose(state, txn)?, RevisionWriter::new(state)?);
+
+    let path = ChosenBranch::choose(state, txn)?;
+    let mut writer = RevisionWriter::new(state)?;
     path.visit(&mut |step| step.request_put.iter().try_for_each(|put| check_put(state, put)))?;
     path.visit(&mut |step| {
-        step.request_range.iter().try_for_each(|it| check_revision(state, it.revision))
+        step.request_range.iter().try_for_each(|request| check_revision(state, request.revision))
     })?;
-    let cannot_fail = |(step, _): &&(&RequestOp, _)| {
-        step.request_put.is_some()
-            || step.request_delete_range.as_ref().is_some_and(|it| !it.prev_kv)
-    };
-    let prepaid_from = path.steps.len() - path.steps.iter().rev().take_while(cannot_fail).count();
+
+    let infallible_count =
+        path.steps.iter().rev().take_while(|(step, _)| cannot_fail(step)).count();
+    let prepaid_from = path.steps.len() - infallible_count;
     let response = path.run(state, &mut writer, budget, &mut counts, prepaid_from)?;
     Ok(TxnResponse { header: ResponseHeader::at(writer.revision()), ..response })
+}
+
+fn cannot_fail(step: &RequestOp) -> bool {
+    step.request_put.is_some()
+        || step.request_delete_range.as_ref().is_some_and(|delete| !delete.prev_kv)
 }
 
 /// Runs a put outside a transaction. In that case etcd checks the lease before the key.
@@ -61,21 +67,24 @@ pub(crate) fn run_single_put(
 
 impl<'a> ChosenBranch<'a> {
     fn choose(state: &State<'_>, txn: &'a TxnRequest) -> Result<ChosenBranch<'a>, Fault> {
-        let succeeded = txn
-            .compare
-            .iter()
-            .try_fold(true, |all, it| Ok::<_, Fault>(all && comparison_holds(state, it)?))?;
-        let with_path = |step: &'a RequestOp| {
-            Ok((
-                step,
-                step.request_txn.as_ref().map(|it| ChosenBranch::choose(state, it)).transpose()?,
-            ))
-        };
-        let steps = if succeeded { &txn.success } else { &txn.failure };
-        Ok(ChosenBranch {
-            succeeded,
-            steps: steps.iter().map(with_path).collect::<Result<_, Fault>>()?,
-        })
+        let mut succeeded = true;
+        for compare in &txn.compare {
+            if !comparison_holds(state, compare)? {
+                succeeded = false;
+                break;
+            }
+        }
+
+        let branch = if succeeded { &txn.success } else { &txn.failure };
+        let mut steps = Vec::new();
+        for step in branch {
+            let inner = match &step.request_txn {
+                Some(inner) => Some(ChosenBranch::choose(state, inner)?),
+                None => None,
+            };
+            steps.push((step, inner));
+        }
+        Ok(ChosenBranch { succeeded, steps })
     }
 
     fn visit(
@@ -110,10 +119,12 @@ impl<'a> ChosenBranch<'a> {
                 response.response_put = Some(put(state, writer, request)?);
             }
             if let Some(request) = &step.request_delete_range {
-                response.response_delete_range = Some(match at >= prepaid_from {
-                    true => state.run_prepaid(|state| delete(state, writer, request, budget))?,
-                    false => delete(state, writer, request, budget)?,
-                });
+                let deleted = if at >= prepaid_from {
+                    state.run_prepaid(|state| delete(state, writer, request, budget))?
+                } else {
+                    delete(state, writer, request, budget)?
+                };
+                response.response_delete_range = Some(deleted);
             }
             if let Some(inner) = inner {
                 response.response_txn =
@@ -126,29 +137,41 @@ impl<'a> ChosenBranch<'a> {
 }
 
 fn comparison_holds(state: &State<'_>, compare: &Compare) -> Result<bool, Fault> {
-    let target = compare.target.try_into().unwrap_or(CompareTarget::Version);
-    let holds_for = |kv: &KeyValue| {
-        let order = match target {
-            CompareTarget::Create => kv.create_revision.cmp(&compare.create_revision),
-            CompareTarget::Mod => kv.mod_revision.cmp(&compare.mod_revision),
-            CompareTarget::Value => kv.value.cmp(&compare.value),
-            CompareTarget::Lease => kv.lease.cmp(&compare.lease),
-            CompareTarget::Version => kv.version.cmp(&compare.version),
-        };
-        match compare.result.try_into().unwrap_or(CompareResult::Equal) {
-            CompareResult::Greater => order.is_gt(),
-            CompareResult::Less => order.is_lt(),
-            CompareResult::NotEqual => order.is_ne(),
-            CompareResult::Equal => order.is_eq(),
-        }
-    };
     let mut keys =
         KeyRange { key: &compare.key, end: &compare.range_end }.current_versions(state)?.peekable();
     if keys.peek().is_none() {
         // The numbers of a missing key count as zero, and any comparison of its value fails.
-        return Ok(target != CompareTarget::Value && holds_for(&KeyValue::default()));
+        return Ok(compare_target(compare) != CompareTarget::Value
+            && holds_for(compare, &KeyValue::default()));
     }
-    keys.try_fold(true, |all, kv| Ok(all && holds_for(&kv?)))
+    // The keys after a mismatch are still read. They cost fuel, which is a rule of the chain.
+    let mut holds = true;
+    for kv in keys {
+        if holds {
+            holds = holds_for(compare, &kv?);
+        }
+    }
+    Ok(holds)
+}
+
+fn holds_for(compare: &Compare, kv: &KeyValue) -> bool {
+    let order = match compare_target(compare) {
+        CompareTarget::Create => kv.create_revision.cmp(&compare.create_revision),
+        CompareTarget::Mod => kv.mod_revision.cmp(&compare.mod_revision),
+        CompareTarget::Value => kv.value.cmp(&compare.value),
+        CompareTarget::Lease => kv.lease.cmp(&compare.lease),
+        CompareTarget::Version => kv.version.cmp(&compare.version),
+    };
+    match compare.result.try_into().unwrap_or(CompareResult::Equal) {
+        CompareResult::Greater => order.is_gt(),
+        CompareResult::Less => order.is_lt(),
+        CompareResult::NotEqual => order.is_ne(),
+        CompareResult::Equal => order.is_eq(),
+    }
+}
+
+fn compare_target(compare: &Compare) -> CompareTarget {
+    compare.target.try_into().unwrap_or(CompareTarget::Version)
 }
 
 fn check_put(state: &State<'_>, put: &PutRequest) -> Result<(), Fault> {
@@ -177,10 +200,15 @@ fn put(
     put: &PutRequest,
 ) -> Result<PutResponse, Fault> {
     let old = current_version(state, &put.key)?;
-    let value =
-        old.as_ref().filter(|_| put.ignore_value).map_or(&put.value, |old| &old.value).clone();
-    let lease = old.as_ref().filter(|_| put.ignore_lease).map_or(put.lease, |old| old.lease);
-    let prev_kv = put.prev_kv.then(|| old.clone()).flatten();
+    let value = match &old {
+        Some(old) if put.ignore_value => old.value.clone(),
+        Some(_) | None => put.value.clone(),
+    };
+    let lease = match &old {
+        Some(old) if put.ignore_lease => old.lease,
+        Some(_) | None => put.lease,
+    };
+    let prev_kv = if put.prev_kv { old.clone() } else { None };
     let new = KeyValue { key: put.key.clone(), value, lease, ..KeyValue::default() };
     writer.put(state, new, old)?;
     Ok(PutResponse { header: ResponseHeader::at(writer.revision()), prev_kv })

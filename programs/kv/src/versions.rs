@@ -59,21 +59,22 @@ pub(crate) fn visit<'s>(
             KeyRange { key: &from, end: next.as_deref().unwrap_or(span.end) }.rows(state)?;
         let mut row = present.next().transpose()?;
         loop {
-            let is_first = |key: &Vec<u8>| row.is_none_or(|(present, _)| **key <= *present);
-            let version = match earlier.first_entry().filter(|it| is_first(it.key())) {
-                Some(changed) => {
-                    if row.is_some_and(|(key, _)| key == changed.key()) {
-                        row = present.next().transpose()?;
-                    }
-                    changed.remove()
-                }
-                None => {
-                    let Some((_, value)) = row else { break };
+            // Of the next changed key and the next present key, the lower one comes first.
+            let version = if let Some(changed) = earlier.first_entry()
+                && row.is_none_or(|(key, _)| changed.key().as_slice() <= key)
+            {
+                if row.is_some_and(|(key, _)| key == changed.key()) {
                     row = present.next().transpose()?;
-                    Some(KeyVersion::Current(value))
                 }
+                changed.remove()
+            } else {
+                let Some((_, value)) = row else { break };
+                row = present.next().transpose()?;
+                Some(KeyVersion::Current(value))
             };
-            if version.map(&mut visitor).transpose()?.is_some_and(|flow| flow.is_break()) {
+            if let Some(version) = version
+                && visitor(version)?.is_break()
+            {
                 return Ok(());
             }
         }
@@ -98,16 +99,17 @@ impl<'s> ChangedKeysWindow<'s> {
         span: KeyRange<'_>,
         revision: i64,
     ) -> Result<ChangedKeysWindow<'s>, Fault> {
-        let (mut window, mut bytes) = (ChangedKeysWindow::default(), 0);
+        let mut window = ChangedKeysWindow::default();
         if revision <= 0 {
             return Ok(window);
         }
+        let mut bytes = 0;
         for row in rows::history(state, revision.saturating_add(1))? {
             let (_, row) = row?;
             state.spend_fuel(rows::CHANGE_FUEL)?;
             let (key, existed) = rows::changed_key(row)?;
-            let is_inside =
-                span.contains(&key) && window.next_window_start.as_ref().is_none_or(|it| key < *it);
+            let is_inside = span.contains(&key)
+                && window.next_window_start.as_ref().is_none_or(|start| key < *start);
             if is_inside && !window.versions_at_revision.contains_key(&key) {
                 bytes += key.len() + ENTRY_OVERHEAD_BYTES;
                 window

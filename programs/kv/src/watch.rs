@@ -37,13 +37,14 @@ pub(crate) fn read_changes(
 ) -> Result<WatchBatch, Fault> {
     let span = KeyRange { key: &watch.key, end: &watch.range_end };
     let compacted = rows::compacted_revision(state)?;
+    let mut found = WatchBatch { next: watch.start_revision, ..WatchBatch::default() };
     // `whole` counts the events that belong to revisions before `next`.
-    let (mut found, mut whole) =
-        (WatchBatch { next: watch.start_revision, ..WatchBatch::default() }, 0);
+    let mut whole = 0;
     for change in rows::history(state, watch.start_revision)? {
         let (revision, row) = change?;
         if revision > found.next {
-            (found.next, whole) = (revision, found.events.len());
+            found.next = revision;
+            whole = found.events.len();
             if found.history_bytes_read >= HISTORY_BYTES_PER_READ_MAX {
                 return Ok(found);
             }
@@ -54,7 +55,9 @@ pub(crate) fn read_changes(
         }
         found.history_bytes_read += row.len();
         let mut event: Event = rows::decode(row)?;
-        event.prev_kv.take_if(|_| !watch.prev_kv || revision <= compacted);
+        if !watch.prev_kv || revision <= compacted {
+            event.prev_kv = None;
+        }
         let filter = match event.kind.try_into().unwrap_or_default() {
             EventType::Put => FilterType::NoPut,
             EventType::Delete => FilterType::NoDelete,

@@ -119,12 +119,15 @@ impl App for StoreApp {
     fn start(self: Rc<Self>, context: &AppContext) -> Vec<Task<()>> {
         let Some(child_command) = &context.child_command else { return Vec::new() };
         let settings = &context.handle.settings.configured;
-        let listen = settings.etcd_listen.map_or_else(|| "off".to_owned(), |it| it.to_string());
+        let listen =
+            settings.etcd_listen.map_or_else(|| "off".to_owned(), |address| address.to_string());
 
         let mut command = child_command(&["kv", "serve", "--listen", &listen]);
         command.env("HYPERNODE_LOG", settings.log.general.as_str());
         // The file may have lost this line since the node has read it.
-        command.envs(settings.requires_token.then_some(("HYPERNODE_REQUIRE_TOKEN", "on")));
+        if settings.requires_token {
+            command.env("HYPERNODE_REQUIRE_TOKEN", "on");
+        }
 
         let run = self.run(Rc::clone(&context.handle), command, settings.etcd_listen.is_some());
         vec![context.executor.spawn(run)]
@@ -173,12 +176,14 @@ impl StoreApp {
         while space.server.answers().await {
             Timer::after(EXTERNAL_STORE_POLL_INTERVAL).await;
         }
-        let attempt = async || {
-            let how = child::run_once(&mut command).await;
-            self.ended_at.set(handle.now().mono);
-            how
-        };
-        handle.tasks.run(Job::Store, attempt).await;
+        handle
+            .tasks
+            .run(Job::Store, async || {
+                let how = child::run_once(&mut command).await;
+                self.ended_at.set(handle.now().mono);
+                how
+            })
+            .await;
     }
 }
 
@@ -214,8 +219,9 @@ impl<'a> KeySpace<'a> {
     /// The key space of this name, or else the default one.
     fn new(handle: &'a NodeHandle, name: Option<String>) -> Result<KeySpace<'a>, ApiError> {
         let name = name.unwrap_or_else(|| DEFAULT_KEY_SPACE.to_owned());
-        let no_store = || ApiError::not_found("this API has no store");
-        let data_dir = handle.data_dir.as_deref().ok_or_else(no_store)?;
+        let Some(data_dir) = handle.data_dir.as_deref() else {
+            return Err(ApiError::not_found("this API has no store"));
+        };
         let topic = hypernode_runner::topic(Store::NAME, &name)
             .map_err(|why| ApiError::bad_query(format!("space: {why}")))?;
         let server = Server::Space(hypernode_runner::directory(data_dir, &topic));
@@ -234,11 +240,14 @@ impl<'a> KeySpace<'a> {
         if is_ours {
             app.start_signal.0.close();
         }
-        let last = app.key_spaces.borrow().reports.get(&self.topic).map(|(it, at)| (it.phase, *at));
-        if last.is_some_and(|(phase, at)| phase == Phase::Running && at > app.ended_at.get()) {
+        if let Some((report, at)) = app.key_spaces.borrow().reports.get(&self.topic)
+            && report.phase == Phase::Running
+            && *at > app.ended_at.get()
+        {
             return Ok(());
         }
-        for _ in 0..if is_ours { CONNECT_TRIES } else { 1 } {
+        let tries = if is_ours { CONNECT_TRIES } else { 1 };
+        for _ in 0..tries {
             if self.server.answers().await {
                 return Ok(());
             }
@@ -250,13 +259,14 @@ impl<'a> KeySpace<'a> {
     async fn ask(&self, client: &HttpExchange<'_>, head: &Parts, body: Incoming) -> RawResult {
         let mut request = Request::builder()
             .method(if head.method == Method::HEAD { &Method::GET } else { &head.method })
-            .uri(head.uri.path_and_query().map_or("/", |it| it.as_str()));
+            .uri(head.uri.path_and_query().map_or("/", |path| path.as_str()));
         if let Some(key) = head.headers.get("idempotency-key") {
             request = request.header("idempotency-key", key);
         }
 
         let read = async |response: hyper::Response<_>| {
-            let is_json = response.headers().get(CONTENT_TYPE).is_some_and(|it| it == JSON);
+            let is_json =
+                response.headers().get(CONTENT_TYPE).is_some_and(|media_type| media_type == JSON);
             let media_type = if is_json { JSON } else { "application/octet-stream" };
             let _turn = client.app::<StoreApp>().response_lock.lock().await;
             Ok((response.status(), media_type, http::whole(response).await))
@@ -293,9 +303,10 @@ impl<'a> KeySpace<'a> {
     }
 
     fn not_running_error(&self, app: &StoreApp) -> ApiError {
-        let (name, spaces) = (self.name.as_str(), app.key_spaces.borrow());
-        let reason = spaces.reports.get(&self.topic).and_then(|(it, _)| it.reason.as_ref());
-        let reason = reason.map(|it| format!(": {it}")).unwrap_or_default();
+        let name = self.name.as_str();
+        let spaces = app.key_spaces.borrow();
+        let reason = spaces.reports.get(&self.topic).and_then(|(report, _)| report.reason.as_ref());
+        let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
         let message = format!("the key space {name} does not run on this node{reason}");
         let action = match name {
             DEFAULT_KEY_SPACE => "see `hypernode status`, and the node's log",
@@ -307,7 +318,7 @@ impl<'a> KeySpace<'a> {
 
 /// The length of a body, or `usize::MAX` if the client has not announced it.
 fn length_max(body: &Incoming) -> usize {
-    body.size_hint().upper().and_then(|it| it.try_into().ok()).unwrap_or(usize::MAX)
+    body.size_hint().upper().and_then(|length| length.try_into().ok()).unwrap_or(usize::MAX)
 }
 
 /// How long a connection may wait for the answer to a body of this length.

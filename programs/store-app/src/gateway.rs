@@ -1,7 +1,7 @@
 //! `gateway`: serves the key-value store to programs on a machine that is not a member.
 
 use std::net::IpAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_base::exit::Exit;
@@ -69,9 +69,9 @@ impl Pluggable for Gateway {
 
     /// Runs the gateway until it fails or is killed. No accepted write is lost in either case.
     fn run(self, _: &GlobalOptions, _: &mut Output) -> CommandResult {
-        let at = value::parse_etcd_listen(&self.listen).ok().flatten();
-        let at =
-            at.ok_or_else(|| Failure::usage("--listen: write IP:PORT, such as 127.0.0.1:2379"))?;
+        let Ok(Some(at)) = value::parse_etcd_listen(&self.listen) else {
+            return Err(Failure::usage("--listen: write IP:PORT, such as 127.0.0.1:2379"));
+        };
         let guard = client_guard(at.ip, self.require_token)?;
 
         let nodes = parse_servers(
@@ -79,39 +79,33 @@ impl Pluggable for Gateway {
             &self.nodes,
             api::non_empty_env_var(TOKEN_ENV_VAR).as_deref(),
         )?;
-        let coordinator = self
-            .coordinator
-            .map(|it| parse_servers("--coordinator", &it, None))
-            .transpose()?
-            .unwrap_or_default();
+        let coordinator = match &self.coordinator {
+            Some(urls) => parse_servers("--coordinator", urls, None)?,
+            None => Vec::new(),
+        };
 
         start_log(log::LevelFilter::Info)?;
         let port = Some(listen(at)?);
 
         let options =
             Options { dir: self.dir.clone(), nodes, space: self.space.clone(), coordinator };
-        let stopped = |error: Error| {
-            let why = if let Error::Stopped(why) = error { why } else { error.to_string() };
-            Failure::new(
-                Exit::Failed,
-                "gateway",
-                format!("the gateway in {} cannot run: {why}", escape_path(&self.dir)),
-            )
-            .action("give each gateway a directory of its own, with --dir")
+        let gateway = if self.reclaim_range {
+            hypernode_gateway::Gateway::open_and_reclaim_range(options)
+        } else {
+            hypernode_gateway::Gateway::open(options)
         };
-        let gateway = match self.reclaim_range {
-            true => hypernode_gateway::Gateway::open_and_reclaim_range(options),
-            false => hypernode_gateway::Gateway::open(options),
-        };
-        let gateway = gateway.map_err(stopped)?;
+        let gateway = gateway.map_err(|error| stopped_failure(&self.dir, error))?;
 
         // If all members refuse us, the user has to act. If they are only away, the gateway can
         // start.
         match smol::block_on(gateway.check()) {
             Err(Error::Stopped(message)) => {
-                return Err(Failure::new(Exit::Permission, "refused", format!("each node refuses: {message}")).action(format!(
-                    "name their HTTP ports, and set {TOKEN_ENV_VAR} to what `hypernode token new NAME --write-data` prints on each, separated by commas"
-                )));
+                let message = format!("each node refuses: {message}");
+                let action = format!(
+                    "name their HTTP ports, and set {TOKEN_ENV_VAR} to what \
+                     `hypernode token new NAME --write-data` prints on each, separated by commas"
+                );
+                return Err(Failure::new(Exit::Permission, "refused", message).action(action));
             }
             Err(Error::Unavailable(why)) => {
                 log::warn!("no member answers: {why}; writes wait here until one does")
@@ -133,13 +127,21 @@ impl Pluggable for Gateway {
         let limits = client_limits(MemoryClass::of_machine());
         // Serving ends only with an error.
         let error = smol::block_on(hypernode_etcd::serve_with_limits(listeners, service, limits));
-        Err(stopped(error))
+        Err(stopped_failure(&self.dir, error))
     }
+}
+
+fn stopped_failure(dir: &Path, error: Error) -> Failure {
+    let why = if let Error::Stopped(why) = error { why } else { error.to_string() };
+    let message = format!("the gateway in {} cannot run: {why}", escape_path(dir));
+    Failure::new(Exit::Failed, "gateway", message)
+        .action("give each gateway a directory of its own, with --dir")
 }
 
 /// The check of the clients of a gateway that listens on `own`.
 fn client_guard(own: IpAddr, requires_token: bool) -> Result<Guard, Failure> {
-    let secret = api::non_empty_env_var(CLIENT_TOKEN_ENV_VAR).map(|it| TokenFile::digest(&it));
+    let secret =
+        api::non_empty_env_var(CLIENT_TOKEN_ENV_VAR).map(|token| TokenFile::digest(&token));
     if secret.is_none() && (requires_token || !own.is_loopback()) {
         let clients = if requires_token { "all clients" } else { "clients on other machines" };
         let message = format!("{clients} need a token, and {CLIENT_TOKEN_ENV_VAR} is not set");
@@ -157,29 +159,35 @@ fn client_guard(own: IpAddr, requires_token: bool) -> Result<Guard, Failure> {
 
 /// Parses a list of URLs, and gives each the token at its position in `tokens`, or the only one.
 fn parse_servers(option: &str, urls: &str, tokens: Option<&str>) -> Result<Vec<Server>, Failure> {
-    let items = |list: &str| {
-        list.split([',', ' ', '\n'])
-            .map(str::trim)
-            .filter(|it| !it.is_empty())
-            .map(str::to_owned)
-            .collect::<Vec<_>>()
-    };
-
-    let (urls, tokens) = (items(urls), items(tokens.unwrap_or_default()));
+    let urls = split_list(urls);
+    let tokens = split_list(tokens.unwrap_or_default());
     if urls.is_empty() {
         return Err(Failure::usage(format!(
             "{option} takes http://HOST:PORT, separated by commas"
         )));
     }
     if tokens.len() > 1 && tokens.len() != urls.len() {
-        return Err(Failure::usage(format!("{option} names {} nodes, and {TOKEN_ENV_VAR} holds the tokens of {}", urls.len(), tokens.len()))
-            .action("give one token that all have accepted, or one of each, in the same order and separated by commas"));
+        let message = format!(
+            "{option} names {} nodes, and {TOKEN_ENV_VAR} holds the tokens of {}",
+            urls.len(),
+            tokens.len()
+        );
+        let action = "give one token that all have accepted, or one of each, in the same order and \
+                      separated by commas";
+        return Err(Failure::usage(message).action(action));
     }
 
-    let server = |(at, url): (usize, &String)| {
-        let url = if url.contains("://") { url.clone() } else { format!("http://{url}") };
-        api::parse_remote(option, &url, tokens.get(at).or(tokens.first()).cloned())
-            .map(|it| Server::Tcp(it.host_and_port(), it.token))
-    };
-    urls.iter().enumerate().map(server).collect()
+    let mut servers = Vec::new();
+    for (at, url) in urls.into_iter().enumerate() {
+        let url = if url.contains("://") { url } else { format!("http://{url}") };
+        let token = tokens.get(at).or(tokens.first()).cloned();
+        let remote = api::parse_remote(option, &url, token)?;
+        servers.push(Server::Tcp(remote.host_and_port(), remote.token));
+    }
+    Ok(servers)
+}
+
+fn split_list(list: &str) -> Vec<String> {
+    let words = list.split([',', ' ', '\n']).map(str::trim);
+    words.filter(|word| !word.is_empty()).map(str::to_owned).collect()
 }

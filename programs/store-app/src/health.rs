@@ -87,7 +87,8 @@ impl KeySpaces {
     pub(crate) fn insert(&mut self, report: Report, now: Monotonic) {
         self.reports.insert(report.topic.clone(), (report, now));
         if self.reports.len() > TRACKED_KEY_SPACES_MAX {
-            let oldest = self.reports.iter().min_by_key(|(_, (_, at))| *at).map(|it| it.0.clone());
+            let oldest =
+                self.reports.iter().min_by_key(|(_, (_, at))| *at).map(|(topic, _)| topic.clone());
             self.reports.remove(&oldest.expect("there are reports"));
         }
     }
@@ -109,7 +110,8 @@ impl KeySpaces {
         let mut reasons = self.check(&NodeCondition { now: now.mono, store, can_run_key_spaces });
         let has_evm = self.reports.keys().any(|topic| topic.starts_with("evm1:"));
         if !has_evm && now.mono.0 > EVM_START_GRACE_MS && Path::new(EVM_SERVICE_LINK).exists() {
-            let text = "the EVM's service is enabled, but runs no key space; see `journalctl -u hypernode-evm`";
+            let text = "the EVM's service is enabled, but runs no key space; \
+                        see `journalctl -u hypernode-evm`";
             reasons.push(Reason::new("space_down", text.to_owned()));
         }
         reasons
@@ -122,11 +124,12 @@ impl KeySpaces {
         let others = reports.keys().map(String::as_str).filter(|topic| own != Some(topic));
         let mut reasons = Vec::new();
         for topic in own.into_iter().chain(others) {
-            let task = at.store.as_ref().filter(|_| topic == BUILT_IN_STORE_TOPIC);
-            let (past, heard) =
-                (histories.entry(topic.to_owned()).or_default(), reports.get(topic));
-            past.record_report(heard.map(|it| &it.0), task, at);
-            let is_silent = heard.is_none_or(|it| at.now.since(it.1) > REPORT_TIMEOUT_MS);
+            let task = if topic == BUILT_IN_STORE_TOPIC { at.store.as_ref() } else { None };
+            let past = histories.entry(topic.to_owned()).or_default();
+            let heard = reports.get(topic);
+            past.record_report(heard.map(|(report, _)| report), task, at);
+            let is_silent =
+                heard.is_none_or(|(_, heard_at)| at.now.since(*heard_at) > REPORT_TIMEOUT_MS);
             match (past.describe_outage(topic, is_silent, task, at.now), heard) {
                 (Some(outage), _) => reasons.push(down_reason(topic, &outage, task.is_some())),
                 (None, Some((report, _))) if !is_silent && report.phase != Phase::Stopped => {
@@ -151,30 +154,43 @@ impl KeySpaceHistory {
         task: Option<&TaskReport>,
         at: &NodeCondition,
     ) {
-        let (last, now) = (std::mem::replace(&mut self.last, report.cloned()), at.now);
+        let now = at.now;
+        let last = std::mem::replace(&mut self.last, report.cloned());
         let pair = last.as_ref().zip(report);
         let has_crashed = match task {
-            Some(task) => std::mem::replace(&mut self.restarts, task.restarts) < task.restarts,
+            Some(task) => {
+                let has_restarted = task.restarts > self.restarts;
+                self.restarts = task.restarts;
+                has_restarted
+            }
             // Only a new process starts without a reason.
             None => pair.is_some_and(|(last, new)| {
                 let is_new = new.phase == Phase::Starting && new.reason.is_none();
                 is_new && last.phase != Phase::Starting && !is_clean_shutdown(last)
             }),
         };
-        if self.crashes.back().is_some_and(|it| now.since(*it) > CRASH_LOOP_GAP_MS) {
+
+        if self.crashes.back().is_some_and(|crash| now.since(*crash) > CRASH_LOOP_GAP_MS) {
             self.crashes.clear();
         }
-        self.crashes.extend(has_crashed.then_some(now));
+        if has_crashed {
+            self.crashes.push_back(now);
+        }
         if self.crashes.len() > CRASH_LOOP_THRESHOLD {
             self.crashes.pop_front();
         }
-        let waits = |(last, new): &(&Report, &Report)| {
-            at.can_run_key_spaces && last.phase == Phase::Starting && last.height == new.height
-        };
-        match pair.filter(waits) {
-            None => (self.unchanged_since, self.same_height_since) = (now, now),
-            Some((last, new)) if last.reason != new.reason => self.unchanged_since = now,
-            Some(_) => {}
+
+        if let Some((last, new)) = pair
+            && at.can_run_key_spaces
+            && last.phase == Phase::Starting
+            && last.height == new.height
+        {
+            if last.reason != new.reason {
+                self.unchanged_since = now;
+            }
+        } else {
+            self.unchanged_since = now;
+            self.same_height_since = now;
         }
     }
 
@@ -187,22 +203,27 @@ impl KeySpaceHistory {
         task: Option<&TaskReport>,
         now: Monotonic,
     ) -> Option<String> {
-        let stopped = self.last.as_ref().filter(|it| it.phase == Phase::Stopped);
+        let stopped = self.last.as_ref().filter(|report| report.phase == Phase::Stopped);
         // Our own programs report that they were closed. Others may simply end when they are told
         // to.
         let is_ours = topic.starts_with("kv1:") || topic.starts_with("evm1:");
-        if task.is_none() && stopped.map_or(is_silent && !is_ours, is_clean_shutdown) {
+        let is_stopped_on_purpose = stopped.map_or(is_silent && !is_ours, is_clean_shutdown);
+        if task.is_none() && is_stopped_on_purpose {
             self.down_since = None;
             return None;
         }
+
         let is_down = is_silent || stopped.is_some();
         self.down_since = is_down.then(|| self.down_since.unwrap_or(now));
-        let has_failed = task.is_none_or(|it| it.restarts > 0 || it.down.is_some());
+        let has_failed = task.is_none_or(|task| task.restarts > 0 || task.down.is_some());
         let patience_ms =
             if has_failed || self.last.is_some() { RESTART_GRACE_MS } else { FIRST_START_GRACE_MS };
-        let has_lasted = self.down_since.is_some_and(|it| now.since(it) >= patience_ms);
+        let has_lasted = self.down_since.is_some_and(|since| now.since(since) >= patience_ms);
         let keeps_crashing = self.crashes.len() == CRASH_LOOP_THRESHOLD;
-        (has_lasted || keeps_crashing).then(|| match stopped.and_then(shown_reason) {
+        if !has_lasted && !keeps_crashing {
+            return None;
+        }
+        Some(match stopped.and_then(shown_reason) {
             Some(reason) => format!("has stopped: {reason}"),
             None if self.last.is_none() => "does not start".to_owned(),
             None if keeps_crashing => "keeps crashing, perhaps for lack of memory".to_owned(),
@@ -214,25 +235,26 @@ impl KeySpaceHistory {
         let same_ms = now.since(self.unchanged_since);
         let same_height_ms = now.since(self.same_height_since);
         let is_stuck = same_ms >= NO_PROGRESS_TIMEOUT_MS || same_height_ms >= HEIGHT_STUCK_MS;
-        (report.phase == Phase::Starting && is_stuck).then(|| {
-            let why =
-                shown_reason(report).unwrap_or_else(|| format!("it is at block {}", report.height));
-            let (name, time) = (display_name(&report.topic), words(same_height_ms));
-            Reason::new(
-                "space_stuck",
-                format!("{name} has been starting for {time}, and answers nothing: {why}"),
-            )
-        })
+        if report.phase != Phase::Starting || !is_stuck {
+            return None;
+        }
+        let why =
+            shown_reason(report).unwrap_or_else(|| format!("it is at block {}", report.height));
+        let name = display_name(&report.topic);
+        let time = words(same_height_ms);
+        let text = format!("{name} has been starting for {time}, and answers nothing: {why}");
+        Some(Reason::new("space_stuck", text))
     }
 }
 
 fn down_reason(topic: &str, outage: &str, is_own: bool) -> Reason {
-    let log = match topic.starts_with("evm1:") {
-        true => "see `journalctl -u hypernode-evm`",
-        false if is_own => {
-            "see the node's log, and restart the node. If programs/kv1-default/data.mdb in its data directory is damaged, delete that file first"
-        }
-        false => "see its program's log, and start it again",
+    let log = if topic.starts_with("evm1:") {
+        "see `journalctl -u hypernode-evm`"
+    } else if is_own {
+        "see the node's log, and restart the node. If programs/kv1-default/data.mdb in its data \
+         directory is damaged, delete that file first"
+    } else {
+        "see its program's log, and start it again"
     };
     let health = if is_own { Health::Degraded } else { Health::Healthy };
     Reason::new("space_down", format!("{} {outage}; {log}", display_name(topic)))
@@ -242,10 +264,11 @@ fn down_reason(topic: &str, outage: &str, is_own: bool) -> Reason {
 /// Warns if at least half of the compared state roots differ from ours. A minority with a wrong
 /// root is warned by its own nodes, and must not be able to alarm all others.
 fn check_state_roots(report: &Report) -> Option<Reason> {
-    let roots = report.agreement.as_ref().filter(|it| it.other.len() >= it.same.len().max(1))?;
+    let roots =
+        report.agreement.as_ref().filter(|roots| roots.other.len() >= roots.same.len().max(1))?;
     let text = format!(
-        "{} has another state at block {} than half of the members that have compared theirs, or more; `hypernode status` says who. \
-         Do not trust its answers until that is settled",
+        "{} has another state at block {} than half of the members that have compared theirs, \
+         or more; `hypernode status` says who. Do not trust its answers until that is settled",
         display_name(&report.topic),
         roots.height
     );
@@ -253,30 +276,35 @@ fn check_state_roots(report: &Report) -> Option<Reason> {
 }
 
 fn check_size(report: &Report) -> Option<Reason> {
-    let (name, mib) = (display_name(&report.topic), report.bytes >> 20);
-    let (most, history) = (KEY_SPACE_BYTES_MAX >> 20, EVM_HISTORY_BYTES >> 20);
     let is_near = report.bytes >= KEY_SPACE_BYTES_MAX / 10 * 9;
+    if !is_near {
+        return None;
+    }
+
+    let most = KEY_SPACE_BYTES_MAX >> 20;
+    let history = EVM_HISTORY_BYTES >> 20;
     let (is_full, advice) = match report.topic.split_once(':')?.0 {
         "kv1" => (
             report.bytes >= KEY_SPACE_BYTES_MAX,
             format!(
-                "it takes no puts from {most} MiB on; delete keys, and compact its history, which `compact_after` in the configuration does by age"
+                "it takes no puts from {most} MiB on; delete keys, and compact its history, \
+                 which `compact_after` in the configuration does by age"
             ),
         ),
         "evm1" => (
             report.bytes >= KEY_SPACE_BYTES_MAX + EVM_HISTORY_BYTES,
             format!(
-                "its accounts and contracts cannot grow beyond {most} MiB, and up to {history} MiB are history; free storage, \
-                 or begin another chain"
+                "its accounts and contracts cannot grow beyond {most} MiB, and up to {history} MiB \
+                 are history; free storage, or begin another chain"
             ),
         ),
         _ => return None,
     };
-    let (code, state) = match is_full {
-        true => ("space_full", "is full"),
-        false => ("space_nearly_full", "is nearly full"),
-    };
-    is_near.then(|| Reason::new(code, format!("{name} {state}, with {mib} MiB: {advice}")))
+    let (code, state) =
+        if is_full { ("space_full", "is full") } else { ("space_nearly_full", "is nearly full") };
+    let name = display_name(&report.topic);
+    let mib = report.bytes >> 20;
+    Some(Reason::new(code, format!("{name} {state}, with {mib} MiB: {advice}")))
 }
 
 /// Names a key space in a message. It avoids the topic's colon, since words with a colon are taken

@@ -193,12 +193,13 @@ impl Get {
             return Err(Failure::new(Exit::Failed, "no_key", message)
                 .action("`hypernode kv list` shows the keys"));
         };
-        match field_bytes(key, "value") {
-            _ if global.json => out.json("key", key)?,
-            value if out.is_terminal() => out.verbatim(
-                String::from_utf8(value).unwrap_or_else(|_| format_field(key, "value")),
-            )?,
-            value => out.bytes(&value)?,
+        let value = field_bytes(key, "value");
+        if global.json {
+            out.json("key", key)?;
+        } else if out.is_terminal() {
+            out.verbatim(String::from_utf8(value).unwrap_or_else(|_| format_field(key, "value")))?;
+        } else {
+            out.bytes(&value)?;
         }
         Ok(Exit::Done)
     }
@@ -208,9 +209,12 @@ impl List {
     /// Prints the keys page by page, all at the same revision.
     fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let client = Client::new(global, self.space)?;
-        let (mut at, mut all, mut from) = (self.revision, Vec::new(), [None, None]);
+        let mut at = self.revision;
+        let mut all = Vec::new();
+        let mut from = [None, None];
         loop {
-            let ([revision, stale], [text, coded]) = (revision_options(at, self.stale), from);
+            let [revision, stale] = revision_options(at, self.stale);
+            let [text, coded] = from;
             let options = [
                 ("prefix", self.prefix.clone()),
                 ("limit", Some("300".to_owned())),
@@ -222,13 +226,12 @@ impl List {
             let page = client.get("", &options)?;
 
             for key in page["keys"].as_array().into_iter().flatten() {
-                match global.json {
-                    true => all.push(key.clone()),
-                    false => out.verbatim(format_args!(
-                        "{} = {}",
-                        format_field(key, "key"),
-                        format_field(key, "value")
-                    ))?,
+                if global.json {
+                    all.push(key.clone());
+                } else {
+                    let line =
+                        format!("{} = {}", format_field(key, "key"), format_field(key, "value"));
+                    out.verbatim(line)?;
                 }
             }
 
@@ -250,18 +253,20 @@ impl Watch {
     /// Prints changes until the command is interrupted.
     fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let client = Client::new(global, self.space)?;
+        let mut from = self.from;
         // Only a node that has answered once is waited for.
-        let (mut from, mut is_there) = (self.from, None);
+        let mut has_answered = false;
+        let mut is_waiting = false;
         loop {
-            let answer = match client.get(
-                "/changes",
-                &[("prefix", self.prefix.clone()), ("from", from.map(|it| it.to_string()))],
-            ) {
+            let options =
+                [("prefix", self.prefix.clone()), ("from", from.map(|from| from.to_string()))];
+            let answer = match client.get("/changes", &options) {
                 Err(failure)
-                    if is_there.is_some()
+                    if has_answered
                         && matches!(failure.exit(), Exit::Unreachable | Exit::Later) =>
                 {
-                    if is_there.replace(false) == Some(true) {
+                    if !is_waiting {
+                        is_waiting = true;
                         print_stderr("the node does not answer; waiting for it");
                     }
                     sleep(WATCH_RETRY_DELAY);
@@ -271,33 +276,39 @@ impl Watch {
             };
 
             for change in answer["changes"].as_array().into_iter().flatten() {
-                let (revision, key) = (&change["revision"], format_field(change, "key"));
-                match change["deleted"] == true {
-                    _ if global.json => out.json("change", change)?,
-                    true => out.verbatim(format_args!("{revision} {key} is deleted"))?,
-                    false => out.verbatim(format_args!(
-                        "{revision} {key} = {}",
-                        format_field(change, "value")
-                    ))?,
+                let revision = &change["revision"];
+                let key = format_field(change, "key");
+                if global.json {
+                    out.json("change", change)?;
+                } else if change["deleted"] == true {
+                    out.verbatim(format_args!("{revision} {key} is deleted"))?;
+                } else {
+                    let value = format_field(change, "value");
+                    out.verbatim(format_args!("{revision} {key} = {value}"))?;
                 }
             }
 
             out.flush()?;
-            (from, is_there) = (answer["next"].as_u64(), Some(true));
+            from = answer["next"].as_u64();
+            has_answered = true;
+            is_waiting = false;
         }
     }
 }
 
 fn revision_options(revision: Option<u64>, is_stale: bool) -> [(&'static str, Option<String>); 2] {
-    [("revision", revision.map(|it| it.to_string())), ("stale", is_stale.then(|| "1".to_owned()))]
+    [
+        ("revision", revision.map(|revision| revision.to_string())),
+        ("stale", is_stale.then(|| "1".to_owned())),
+    ]
 }
 
 /// A key or a value on one line.
 fn format_field(object: &Value, name: &str) -> String {
-    object[name].as_str().map_or_else(
-        || field_bytes(object, name).escape_ascii().to_string(),
-        |text| plain(text).into_owned(),
-    )
+    match object[name].as_str() {
+        Some(text) => plain(text).into_owned(),
+        None => field_bytes(object, name).escape_ascii().to_string(),
+    }
 }
 
 impl Put {
@@ -307,19 +318,16 @@ impl Put {
             print_stderr("type the value, and end it with Ctrl-D");
         }
 
-        let too_long = || {
-            let message = format!("the value has more than {VALUE_BYTES_MAX} bytes");
-            Failure::new(Exit::Failed, "too_long", message).action("spread it over several keys")
+        let value = match self.value {
+            Some(text) => text.into_bytes(),
+            None => file::read_stdin_bytes(VALUE_BYTES_MAX as u64).map_err(|failure| {
+                if failure.has_code("too_long") { too_long_failure() } else { failure }
+            })?,
         };
-        let value = self.value.map_or_else(
-            || file::read_stdin_bytes(VALUE_BYTES_MAX as u64),
-            |it| Ok(it.into_bytes()),
-        );
-        let value = value.map_err(|it| if it.has_code("too_long") { too_long() } else { it })?;
-        let value = Base64::encode_to_string(&value)
-            .ok()
-            .filter(|_| value.len() <= VALUE_BYTES_MAX)
-            .ok_or_else(too_long)?;
+        if value.len() > VALUE_BYTES_MAX {
+            return Err(too_long_failure());
+        }
+        let value = Base64::encode_to_string(&value).map_err(|_| too_long_failure())?;
 
         let done = client.for_write_of(value.len()).post(
             "/put",
@@ -328,6 +336,11 @@ impl Put {
         let text = format!("written in revision {}", done["revision"]);
         out.report(global.json, "revision", &done, &text)
     }
+}
+
+fn too_long_failure() -> Failure {
+    let message = format!("the value has more than {VALUE_BYTES_MAX} bytes");
+    Failure::new(Exit::Failed, "too_long", message).action("spread it over several keys")
 }
 
 impl Delete {

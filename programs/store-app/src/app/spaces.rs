@@ -10,13 +10,14 @@ use hypernode_core::contract::status::FreshReadFailure;
 use hypernode_core::contract::tables::{self, Reader};
 use hypernode_core::node::Node;
 use hypernode_core::rules::names::Names;
-use hypernode_core::types::clock::{Height, Monotonic};
+use hypernode_core::types::clock::Height;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::hex;
 use hypernode_core::types::message::space::SnapshotPart;
 use hypernode_core::types::network::Source;
 use hypernode_node::disk::snapshot_file;
 use hypernode_node::documents::{ADVICE_TO_WRITE, RootDocument, SpaceDocument, display_name};
+use hypernode_node::engine::Engine;
 use hypernode_node::http::api::access::Access::{self, Owner, Read};
 use hypernode_node::http::api::answer::{ApiResult, ask_core, ok};
 use hypernode_node::http::api::metrics::{MetricsWriter, label};
@@ -43,28 +44,29 @@ const TOPIC_FORM: &str = "the topic of a key space is PROGRAM:NAME";
 
 pub(crate) fn routes() -> Vec<Route> {
     vec![
-        get("/v1/fresh", Read, Async(|it| Box::pin(serve_fresh_read_height(it))))
+        get("/v1/fresh", Read, Async(|request| Box::pin(serve_fresh_read_height(request))))
             .summary("A height above which nothing was final anywhere"),
         get("/v1/spaces", Read, Sync(serve_key_spaces))
             .summary("How the key spaces of this node are")
             .numeric_options(&["height"]),
         post("/v1/spaces", Owner, Sync(receive_key_space_report))
             .summary("A program says how its key space is"),
-        get("/v1/snapshots", Owner, Async(|it| Box::pin(fetch_snapshot_part(it))))
+        get("/v1/snapshots", Owner, Async(|request| Box::pin(fetch_snapshot_part(request))))
             .summary("Fetch a part of a snapshot from another member")
             .numeric_options(&["height", "part", "source"])
             .text_options(&["topic"])
             .media_type("application/octet-stream"),
-        post("/v1/snapshots", Owner, Async(|it| Box::pin(announce_snapshot(it))))
+        post("/v1/snapshots", Owner, Async(|request| Box::pin(announce_snapshot(request))))
             .summary("Tell all members that this one holds a snapshot"),
     ]
 }
 
 pub(crate) fn write_metrics(spaces: &[SpaceDocument], metrics: &mut MetricsWriter) {
-    let running =
-        spaces.iter().map(|it| (label("topic", &it.topic), u8::from(it.phase == Phase::Running)));
+    let running = spaces
+        .iter()
+        .map(|space| (label("topic", &space.topic), u8::from(space.phase == Phase::Running)));
     metrics.write_family("space_running", "Whether a key space runs, and has caught up.", running);
-    let sizes = spaces.iter().map(|it| (label("topic", &it.topic), it.bytes));
+    let sizes = spaces.iter().map(|space| (label("topic", &space.topic), space.bytes));
     metrics.write_family("space_bytes", "Size of a key space's state.", sizes);
 }
 
@@ -120,28 +122,33 @@ fn receive_key_space_report(request: &ApiRequest<'_>) -> ApiResult {
     if !snapshot::is_topic_of_calls(&report.topic) {
         return Err(ApiError::bad_request("bad_report", TOPIC_FORM));
     }
-    let (topic, now) = (report.topic.clone(), request.now());
+    let topic = report.topic.clone();
+    let now = request.now();
     request.app::<StoreApp>().key_spaces.borrow_mut().insert(report, now.mono);
     // Each report is checked, since a program can restart between two periodic checks.
     request.service.refresh_health_problems();
+
     let engine = request.engine();
-    let agreed = |db: &dyn Reader| {
-        let gone = snapshot::calls_gone_below(db, &topic);
-        snapshot::snapshots(db, &topic)
-            .take(SNAPSHOTS_PER_ANSWER_MAX)
-            .filter(|it| it.height >= gone)
-            .map(to_runner_snapshot)
-            .collect()
-    };
     let node = engine.node()?;
     let voters = node.sealed_state().voters.iter();
-    let voters = voters.map(|it| (it.public_key.to_string(), u64::from(it.weight))).collect();
-    let members = node.sealed_state().registry.iter().map(|it| u64::from(it.weight));
+    let voters =
+        voters.map(|voter| (voter.public_key.to_string(), u64::from(voter.weight))).collect();
+    let members = node.sealed_state().registry.iter().map(|member| u64::from(member.weight));
     let members_weight = (engine.network().source == Source::Members).then(|| members.sum());
     let status = node.status(now);
-    let beat_ms = status.beats.map_or(1, |it| it.beat_rounds) * status.round_ms;
-    let snapshots = engine.read(agreed)?;
+    let beat_ms = status.beats.map_or(1, |beats| beats.beat_rounds) * status.round_ms;
+    let snapshots = engine.read(|db| agreed_snapshots(db, &topic))?;
     ok("hypernode.outlook/1", Outlook { voters, members_weight, beat_ms, snapshots })
+}
+
+/// The newest agreed snapshots of a topic, if the calls that follow them are still there.
+fn agreed_snapshots(db: &dyn Reader, topic: &str) -> Vec<hypernode_runner::Snapshot> {
+    let gone = snapshot::calls_gone_below(db, topic);
+    snapshot::snapshots(db, topic)
+        .take(SNAPSHOTS_PER_ANSWER_MAX)
+        .filter(|agreed| agreed.height >= gone)
+        .map(to_runner_snapshot)
+        .collect()
 }
 
 fn to_runner_snapshot(snapshot: Snapshot) -> hypernode_runner::Snapshot {
@@ -154,14 +161,16 @@ fn to_runner_snapshot(snapshot: Snapshot) -> hypernode_runner::Snapshot {
 fn serve_key_spaces(request: &ApiRequest<'_>) -> ApiResult {
     let height = request.query.number("height").map(Height);
     let is_owner = request.client.access == Access::Owner;
-    let data_dir = request.handle.data_dir.as_ref().filter(|_| is_owner);
-    let data_dir = data_dir.and_then(|it| it.canonicalize().ok());
+    let data_dir = match &request.handle.data_dir {
+        Some(dir) if is_owner => dir.canonicalize().ok(),
+        Some(_) | None => None,
+    };
     let data_dir = data_dir.as_deref().and_then(Path::to_str);
     let spaces = list(&request.app::<StoreApp>().key_spaces.borrow(), request.handle);
     let engine = request.engine();
     let node = engine.node().ok();
     let final_height = node.map(Node::sealed_height);
-    let height = height.filter(|it| Some(*it) <= final_height);
+    let height = height.filter(|height| Some(*height) <= final_height);
     let block = engine.read(|db| tables::main_hash(db, height?));
     let quota = node.map(|node| {
         let (bytes, bytes_left) = node.record_quota(request.now());
@@ -187,45 +196,47 @@ fn serve_key_spaces(request: &ApiRequest<'_>) -> ApiResult {
 pub(crate) fn list(known: &KeySpaces, handle: &NodeHandle) -> Vec<SpaceDocument> {
     let engine = handle.engine();
     let now = handle.now().mono;
-    let document = |(report, at): &(Report, Monotonic)| {
-        let Report { topic, mut phase, mut reason, height, bytes, agreement, recovered_at } =
-            report.clone();
-        if phase != Phase::Stopped && now.since(*at) > REPORT_TIMEOUT_MS {
-            (phase, reason) = (Phase::Stopped, Some("its program does not run".to_owned()));
-        }
-        if phase == Phase::Running
-            && engine.node().is_ok_and(|node| !node.sealed_state().rule_set().has_rules_2())
-        {
-            (phase, reason) =
-                (Phase::Starting, Some("it waits for rules 2 on this node".to_owned()));
-        }
-        let root = agreement.map(|it| RootDocument {
-            height: it.height,
-            hash: it.root,
-            agree: member_names(engine.names(), it.same),
-            differ: member_names(engine.names(), it.other),
-        });
-        let read = |db: &dyn Reader| {
-            (
-                snapshot::snapshots(db, &topic).next().map(|it| it.height.0),
-                snapshot::calls_gone_below(db, &topic).0,
-            )
-        };
-        let (snapshot, calls_gone_below) = engine.read(read).unwrap_or_default();
-        SpaceDocument {
-            topic,
-            phase,
-            reason,
-            height,
-            bytes,
-            root,
-            recovered_at,
-            snapshot,
-            calls_gone_below,
-        }
-    };
-    let recent = known.reports.values().filter(|it| now.since(it.1) < REPORT_EXPIRY_MS);
-    recent.map(document).collect()
+    let recent = known.reports.values().filter(|(_, at)| now.since(*at) < REPORT_EXPIRY_MS);
+    recent.map(|(report, at)| to_document(report, now.since(*at), &engine)).collect()
+}
+
+/// Describes a key space by its last report, which came `age_ms` ago.
+fn to_document(report: &Report, age_ms: u64, engine: &Engine) -> SpaceDocument {
+    let Report { topic, mut phase, mut reason, height, bytes, agreement, recovered_at } =
+        report.clone();
+    if phase != Phase::Stopped && age_ms > REPORT_TIMEOUT_MS {
+        phase = Phase::Stopped;
+        reason = Some("its program does not run".to_owned());
+    }
+    if phase == Phase::Running
+        && engine.node().is_ok_and(|node| !node.sealed_state().rule_set().has_rules_2())
+    {
+        phase = Phase::Starting;
+        reason = Some("it waits for rules 2 on this node".to_owned());
+    }
+
+    let root = agreement.map(|agreement| RootDocument {
+        height: agreement.height,
+        hash: agreement.root,
+        agree: member_names(engine.names(), agreement.same),
+        differ: member_names(engine.names(), agreement.other),
+    });
+    let stored = engine.read(|db| {
+        let newest = snapshot::snapshots(db, &topic).next().map(|newest| newest.height.0);
+        (newest, snapshot::calls_gone_below(db, &topic).0)
+    });
+    let (snapshot, calls_gone_below) = stored.unwrap_or_default();
+    SpaceDocument {
+        topic,
+        phase,
+        reason,
+        height,
+        bytes,
+        root,
+        recovered_at,
+        snapshot,
+        calls_gone_below,
+    }
 }
 
 fn member_names(names: Names<'_>, keys: Vec<String>) -> Vec<String> {
@@ -256,17 +267,16 @@ async fn announce_snapshot(request: &ApiRequest<'_>) -> ApiResult {
 /// Fetches a part of a snapshot from another member.
 async fn fetch_snapshot_part(request: &ApiRequest<'_>) -> ApiResult {
     request.mark_long_lived()?;
-    let number = |name: &str| request.query.number(name).unwrap_or(0);
-    let topic = request.query.text("topic")?.filter(|it| snapshot::is_topic_of_calls(it));
+    let topic = request.query.text("topic")?.filter(|topic| snapshot::is_topic_of_calls(topic));
     let topic = topic.ok_or_else(|| ApiError::bad_query(TOPIC_FORM))?;
     let part = SnapshotPart {
         topic,
-        height: Height(number("height")),
-        number: number("part").try_into().unwrap_or(u32::MAX),
+        height: Height(request.query.number("height").unwrap_or(0)),
+        number: request.query.number("part").unwrap_or(0).try_into().unwrap_or(u32::MAX),
     };
     let fetch = Request::SnapshotPart {
         part: Box::new(part),
-        source: number("source").try_into().unwrap_or(0),
+        source: request.query.number("source").unwrap_or(0).try_into().unwrap_or(0),
     };
     let Answer::SnapshotPart(Some(bytes)) = ask_core(request.context(), fetch).await? else {
         return Err(ApiError::unavailable(

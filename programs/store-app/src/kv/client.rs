@@ -30,8 +30,12 @@ impl Client {
 
     /// Gives the client as much time as a write with a body of `bytes` may take.
     pub(crate) fn for_write_of(self, bytes: usize) -> Client {
-        let time = (bytes > CALL_BYTES_MAX).then(|| write_timeout(bytes) + LARGE_WRITE_MARGIN);
-        Client { api: self.api.with_timeout(time.unwrap_or(TIMEOUT)), ..self }
+        let time = if bytes > CALL_BYTES_MAX {
+            write_timeout(bytes) + LARGE_WRITE_MARGIN
+        } else {
+            TIMEOUT
+        };
+        Client { api: self.api.with_timeout(time), ..self }
     }
 
     /// Sends a GET with `options` as its query, leaving out those that are `None`.
@@ -42,14 +46,17 @@ impl Client {
     ) -> Result<Value, Failure> {
         self.api.fetch_json(&self.path(route, options)).map_err(|failure| {
             // The store's own advice also speaks of writes.
-            let is_about_writes =
-                |it: &str| it.contains("if this was a write") || it.contains("nothing was changed");
-            match failure.advice().is_some_and(is_about_writes) {
-                true if options.contains(&("stale", None)) => failure.action(
+            let is_about_writes = failure.advice().is_some_and(|advice| {
+                advice.contains("if this was a write") || advice.contains("nothing was changed")
+            });
+            if !is_about_writes {
+                add_token_advice(failure)
+            } else if options.contains(&("stale", None)) {
+                failure.action(
                     "see `hypernode status`; --stale shows what this node has, which may be older",
-                ),
-                true => failure.action("see `hypernode status`, and try again later"),
-                false => add_token_advice(failure),
+                )
+            } else {
+                failure.action("see `hypernode status`, and try again later")
             }
         })
     }
@@ -58,7 +65,9 @@ impl Client {
     pub(crate) fn post(&self, route: &str, body: &Value) -> Result<Value, Failure> {
         let mut answer: Value =
             api::parse(&self.api.post(&self.path(route, &[]), body).map_err(add_token_advice)?)?;
-        answer.as_object_mut().and_then(|fields| fields.remove("schema"));
+        if let Some(fields) = answer.as_object_mut() {
+            fields.remove("schema");
+        }
         Ok(answer)
     }
 
@@ -74,16 +83,20 @@ impl Client {
 }
 
 fn add_token_advice(failure: Failure) -> Failure {
-    match failure.has_code("no_token") || failure.has_code("bad_token") {
-        true => failure.action(format!(
-            "set {TOKEN_ENV_VAR} to a token of that node (`hypernode token new`), or to that of the gateway"
-        )),
-        false => failure,
+    if !failure.has_code("no_token") && !failure.has_code("bad_token") {
+        return failure;
     }
+    failure.action(format!(
+        "set {TOKEN_ENV_VAR} to a token of that node (`hypernode token new`), \
+         or to that of the gateway"
+    ))
 }
 
 /// The bytes of a JSON object's field `name`, or else those decoded from its field `{name}_base64`.
 pub(crate) fn field_bytes(object: &Value, name: &str) -> Vec<u8> {
-    let coded = || Base64::decode_to_vec(object[format!("{name}_base64")].as_str()?, None).ok();
-    object[name].as_str().map(Vec::from).or_else(coded).unwrap_or_default()
+    if let Some(text) = object[name].as_str() {
+        return Vec::from(text);
+    }
+    let Some(coded) = object[format!("{name}_base64")].as_str() else { return Vec::new() };
+    Base64::decode_to_vec(coded, None).unwrap_or_default()
 }

@@ -70,31 +70,29 @@ impl Serve {
         let _ = std::fs::write("/proc/self/oom_score_adj", "500");
 
         let status = ApiClient::from_options(Some(&config.api_socket), None)?.status();
-        let status = status.map_err(|it| {
-            if it.is_not_running() {
-                it.action("start it, or name another with --config")
+        let status = status.map_err(|failure| {
+            if failure.is_not_running() {
+                failure.action("start it, or name another with --config")
             } else {
-                it
+                failure
             }
         })?;
 
         let port = at.map(listen).transpose()?;
         let topic = hypernode_runner::topic(Store::NAME, &self.space).map_err(Failure::usage)?;
         let dir = hypernode_runner::directory(&config.data_dir, &topic);
-        let failed = |why: &dyn std::fmt::Display, action| {
-            Failure::new(Exit::Failed, "space", why.to_string()).action(action)
-        };
         let node = Node::at(&config.api_socket).with_expiring_calls();
         let space = Space::open(&dir, &self.space, Store, node).map_err(|error| match error {
             Error::Unavailable(why) => {
-                failed(&why, "run this once for each key space, as the node's user")
+                space_failure(&why, "run this once for each key space, as the node's user")
             }
-            error => {
-                failed(&error, "if its data.mdb is damaged, delete that; it is then made again")
-            }
+            error => space_failure(
+                &error,
+                "if its data.mdb is damaged, delete that; it is then made again",
+            ),
         })?;
         let socket = hypernode_runner::http::listen_in(&dir)
-            .map_err(|error| failed(&error, "look at its disk"))?;
+            .map_err(|error| space_failure(&error, "look at its disk"))?;
 
         let tokens = TokenFile::in_dir(&config.data_dir);
         // A node with a public name is usually behind a proxy, whose clients all seem to be local.
@@ -125,8 +123,9 @@ impl Serve {
         let listeners = Listeners { port, socket: Some(socket) };
         let serving = serve_with_limits(listeners, service, client_limits(config.memory));
         let stopped = async {
-            Err(failed(
-                &serving.await,
+            let error = serving.await;
+            Err(space_failure(
+                &error,
                 "start it again; a node does that by itself for its own store",
             ))
         };
@@ -134,6 +133,9 @@ impl Serve {
     }
 }
 
+fn space_failure(why: &dyn std::fmt::Display, action: &'static str) -> Failure {
+    Failure::new(Exit::Failed, "space", why.to_string()).action(action)
+}
 fn retention(setting: CompactAfter, is_on_card: bool) -> Retention {
     match setting {
         CompactAfter::Age(age) => Retention::For(age),
@@ -144,7 +146,7 @@ fn retention(setting: CompactAfter, is_on_card: bool) -> Retention {
 
 /// Whether this machine runs our card image, or has `dir` on a card.
 fn is_on_card(dir: &Path) -> bool {
-    let device = dir.metadata().map(|it| rustix::fs::major(it.dev()));
+    let device = dir.metadata().map(|metadata| rustix::fs::major(metadata.dev()));
     runs_card_image() || device.is_ok_and(|major| major == MMC_BLOCK_MAJOR)
 }
 
@@ -167,7 +169,7 @@ pub(crate) fn parse_space_name(text: &str) -> Result<String, String> {
 /// not even refuse a client.
 pub(crate) fn client_limits(memory: MemoryClass) -> ClientLimits {
     process::raise_open_files_max();
-    let files = process::open_files_max().and_then(|it| usize::try_from(it).ok());
+    let files = process::open_files_max().and_then(|files| usize::try_from(files).ok());
     let spare = files.map_or(usize::MAX, |files| files - (files / 2).min(RESERVED_FILES));
     ClientLimits::for_connections(memory.kv_connections_max().min(spare))
 }
