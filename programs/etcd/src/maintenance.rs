@@ -175,12 +175,8 @@ impl Service {
         let watch = WatchCreateRequest { key: vec![0], start_revision: 1, ..Default::default() };
         drop(context.permit.take());
         let found = self.read(context.permit, Query { watches: vec![watch], ..Query::default() });
-        Ok(found
-            .await?
-            .news
-            .first()
-            .map(|news| news.compact_revision)
-            .filter(|revision| *revision > 0))
+        let compacted = found.await?.news.first().map(|news| news.compact_revision);
+        Ok(compacted.filter(|revision| *revision > 0))
     }
 
     /// Answers `/version` and the health checks, which need no token, as in etcd.

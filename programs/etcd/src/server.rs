@@ -330,9 +330,9 @@ fn identify_client(head: &Head, ends: ClientAndLocalAddress) -> Client<'_> {
         (if is_proxied { Ipv4Addr::UNSPECIFIED.into() } else { ip }, own)
     });
     // etcd's JSON gateway takes gRPC's metadata under a prefix.
-    let has_leader =
+    let leader_header =
         header_text(head, "hasleader").or_else(|| header_text(head, "grpc-metadata-hasleader"));
-    let requires_leader = has_leader == Some("true");
+    let requires_leader = leader_header == Some("true");
     let idempotency_key = header_text(head, "idempotency-key");
     let is_tls = header_text(head, "x-forwarded-proto") == Some("https");
     let tls_host = if is_tls { header_text(head, "x-forwarded-host") } else { None };

@@ -148,7 +148,8 @@ impl Port<'_> {
         let is_passed_on = self.loopback.is_some_and(|ip| !source.is_local(ip));
         if is_passed_on && !source.host_matches_any_origin(self.sites) {
             let why = "this port is for its own machine; to serve it through a proxy, name the \
-                       proxy's site with --allow-origin, and let the proxy pass on the header Host\n";
+                       proxy's site with --allow-origin, and let the proxy pass on the header \
+                       Host\n";
             return Some(why.to_owned());
         }
         None

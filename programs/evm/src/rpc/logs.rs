@@ -48,8 +48,8 @@ impl LogFilter {
         if let (BlockName::Number(from), BlockName::Number(to)) = (from_block, to_block) {
             require_in_order(from, to)?;
         }
-        let topics = params::parse_list(fields.at("topics"), "topics")?;
 
+        let topics = params::parse_list(fields.at("topics"), "topics")?;
         let addresses: Vec<Address> = as_alternatives(fields.at("address"))
             .iter()
             .map(|address| params::parse(address, "address"))

@@ -79,10 +79,9 @@ impl Subscriptions {
     /// Starts subscriptions whose ids the client has been sent.
     pub(crate) fn start(&self, ids: &[U256]) {
         for id in ids {
-            self.by_id
-                .borrow_mut()
-                .entry(*id)
-                .and_modify(|subscription| subscription.has_started = true);
+            if let Some(subscription) = self.by_id.borrow_mut().get_mut(id) {
+                subscription.has_started = true;
+            }
             let _ = self.wake.0.try_send(());
         }
     }
@@ -141,10 +140,9 @@ impl Subscriptions {
         let (items, next) = rpc
             .read(Freshness::Unchecked, move |reader| feed.read(reader, NOTIFICATIONS_PER_PART_MAX))
             .await?;
-        self.by_id
-            .borrow_mut()
-            .entry(id)
-            .and_modify(|subscription| subscription.feed.next_block = next);
+        if let Some(subscription) = self.by_id.borrow_mut().get_mut(&id) {
+            subscription.feed.next_block = next;
+        }
         for item in items {
             let params = json!({ "subscription": quantity(id), "result": item });
             part.text +=

@@ -136,6 +136,7 @@ impl Serve {
 fn space_failure(why: &dyn std::fmt::Display, action: &'static str) -> Failure {
     Failure::new(Exit::Failed, "space", why.to_string()).action(action)
 }
+
 fn retention(setting: CompactAfter, is_on_card: bool) -> Retention {
     match setting {
         CompactAfter::Age(age) => Retention::For(age),
