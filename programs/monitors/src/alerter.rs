@@ -55,8 +55,10 @@ pub(crate) struct Alerter {
     retry_delay_ms: u64,
     /// Whether the last alert has failed while our line may have been dead.
     has_failed_cut_off: bool,
-    /// The present UTC day, and how many alerts we have tried to send on it.
-    attempts_today: (u64, u32),
+    /// The present UTC day.
+    today: u64,
+    /// How many alerts we have tried to send on that day.
+    attempts_today: u32,
     attempted_at: Timestamp,
 }
 
@@ -94,19 +96,21 @@ impl Alerter {
 
     /// Notes that another member has sent an alert, so that it gets time for the next one, too.
     pub(crate) fn on_sent_by_other(&mut self) {
-        self.news_since.take_if(|_| !self.is_overdue);
+        if !self.is_overdue {
+            self.news_since = None;
+        }
     }
 
     /// The contents of the alert that is being sent.
     pub(crate) fn parts_in_flight(&self) -> &[AlertPart] {
-        self.sending.as_ref().map_or(&[], |it| &it.told)
+        self.sending.as_ref().map_or(&[], |sending| &sending.told)
     }
 
     /// Forgets all times after the clock was set. An alert that is being sent still counts.
     pub(crate) fn restart(&mut self, now: Timestamp) {
         let Alerter { watchers, sending, .. } = std::mem::take(self);
         self.watchers = watchers;
-        self.sending = sending.map(|it| AlertInFlight { started_at: now, ..it });
+        self.sending = sending.map(|alert| AlertInFlight { started_at: now, ..alert });
     }
 
     /// Whether we take a watcher's word on what the owner was told.
@@ -118,16 +122,22 @@ impl Alerter {
         tracker: &Tracker,
         homes: &Homes,
     ) -> bool {
-        let able_since = self.able_since.filter(|_| homes.is_online());
-        let were_we_able = able_since.is_some_and(|since| {
-            claim.alerted.at > since.plus(HANDOVER_MS) || now.since(since) > LATE_CLAIMS_MS
-        });
+        let were_we_able = homes.is_online()
+            && self.able_since.is_some_and(|since| {
+                claim.alerted.at > since.plus(HANDOVER_MS) || now.since(since) > LATE_CLAIMS_MS
+            });
         let owner = &tracker.owner;
-        let mut before = [owner].into_iter().chain(&self.watchers).take_while(|it| *it != watcher);
-        let is_owner_able = homes.offer_of(owner).is_some_and(|it| it.can_alert.contains(owner));
+        let is_owner_able =
+            homes.offer_of(owner).is_some_and(|offer| offer.can_alert.contains(owner));
         let is_plausible =
             !is_owner_able || claim.alerted.is_down == tracker.lasting.incident.is_some();
-        !were_we_able || is_plausible && !before.any(|it| *it == homes.own_key)
+        let mut before = self.senders(owner).take_while(|sender| *sender != watcher);
+        !were_we_able || is_plausible && !before.any(|sender| *sender == homes.own_key)
+    }
+
+    /// The boards that may write to the owner, in the order of their turns.
+    fn senders<'a>(&'a self, owner: &'a PublicKey) -> impl Iterator<Item = &'a PublicKey> {
+        [owner].into_iter().chain(&self.watchers)
     }
 
     /// Returns the alert that this board should send now, if any.
@@ -138,7 +148,8 @@ impl Alerter {
         homes: &mut Homes,
         node: &Surroundings<'_>,
     ) -> Option<Alert> {
-        let (recipient, own) = (node.recipients.get(&news.owner)?, news.owner == homes.own_key);
+        let recipient = node.recipients.get(&news.owner)?;
+        let own = news.owner == homes.own_key;
         self.update_ability(now, homes, node.has_worker, own);
         self.is_overdue = news.announcements.iter().any(Announcement::is_overdue);
         let has_news = !news.announcements.is_empty() && now >= recipient.muted_until;
@@ -147,18 +158,21 @@ impl Alerter {
         if self.is_sending() || !self.is_our_turn(now, waiting_since, &news, homes) {
             return None;
         }
-        news.announcements.sort_by_key(|it| (it.event(), &it.tracker.definition.name));
+
+        news.announcements.sort_by_key(|announcement| {
+            (announcement.event(), &announcement.tracker.definition.name)
+        });
         let (first, rest) = news.announcements.split_first()?;
-        let told = news.announcements.iter().map(|it| AlertPart {
-            id: it.tracker.id,
-            alerted: it.alerted(now),
-            was_unsure: it.tracker.lasting.told.is_unsure,
+        let told = news.announcements.iter().map(|announcement| AlertPart {
+            id: announcement.tracker.id,
+            alerted: announcement.alerted(now),
+            was_unsure: announcement.tracker.lasting.told.is_unsure,
         });
         // Alerts to two owners may begin in the same millisecond, and need different tickets.
         let position = node.recipients.range(..news.owner).count() as u64;
         let ticket = now.0.saturating_mul(1_000).saturating_add(position);
         self.sending = Some(AlertInFlight { ticket, started_at: now, told: told.collect() });
-        self.attempts_today.1 += 1;
+        self.attempts_today += 1;
         self.attempted_at = now;
         Some(Alert {
             ticket,
@@ -188,7 +202,7 @@ impl Alerter {
         delivery: Delivery,
         homes: &Homes,
     ) -> Option<Vec<AlertPart>> {
-        let sending = self.sending.take_if(|it| it.ticket == ticket)?;
+        let sending = self.sending.take_if(|alert| alert.ticket == ticket)?;
         // If our line is dead, the news may be false, and must not slip out when the line returns.
         self.has_failed_cut_off = delivery != Delivery::Sent && homes.is_line_in_doubt();
         let (min_ms, max_ms) = MONITOR_RETRY_MS;
@@ -197,25 +211,30 @@ impl Alerter {
             _ if self.has_failed_cut_off => max_ms,
             _ => (2 * self.retry_delay_ms).clamp(min_ms, max_ms),
         };
-        (self.retry_at, self.news_since) = (now.plus(self.retry_delay_ms), None);
+        self.retry_at = now.plus(self.retry_delay_ms);
+        self.news_since = None;
         Some(sending.told)
     }
 
     fn update_ability(&mut self, now: Timestamp, homes: &Homes, has_worker: bool, is_own: bool) {
-        self.sending.take_if(|it| now.since(it.started_at) >= SENDING_MS_MAX);
-        if self.attempts_today.0 != now.0 / DAY_MS {
-            self.attempts_today = (now.0 / DAY_MS, 0);
+        self.sending.take_if(|alert| now.since(alert.started_at) >= SENDING_MS_MAX);
+        let today = now.0 / DAY_MS;
+        if self.today != today {
+            self.today = today;
+            self.attempts_today = 0;
         }
         let has_line_returned =
             !homes.line.is_down && homes.line.was_dead_since(now, self.attempted_at);
         if self.has_failed_cut_off && homes.is_online() || has_line_returned {
-            (self.has_failed_cut_off, self.retry_at, self.retry_delay_ms) = (false, now, 0);
+            self.has_failed_cut_off = false;
+            self.retry_at = now;
+            self.retry_delay_ms = 0;
         }
         let is_able = has_worker
             && now >= self.retry_at
             && homes.has_caught_up(now)
             && (is_own
-                || self.attempts_today.1 < DAILY_FOREIGN_ALERTS_MAX
+                || self.attempts_today < DAILY_FOREIGN_ALERTS_MAX
                 || now.since(self.attempted_at) >= OVER_LIMIT_PAUSE_MS);
         self.able_since = is_able.then(|| self.able_since.unwrap_or(now));
     }
@@ -228,17 +247,25 @@ impl Alerter {
         homes: &mut Homes,
     ) -> bool {
         homes.call_roll(now);
-        let (owner, own_key) = (&news.owner, homes.own_key);
-        let senders = || [owner].into_iter().chain(&self.watchers);
-        let before = senders().take_while(|it| **it != own_key).filter_map(|it| homes.offer_of(it));
-        let rank = before.filter(|offer| offer.can_alert.contains(owner)).count() as u64;
-        let mut others = senders().filter(|it| **it != own_key).filter_map(|it| homes.offer_of(it));
-        let is_other_sending = others.any(|offer| offer.is_alerting.contains(owner));
+        let owner = &news.owner;
+        let own_key = homes.own_key;
+        let rank = self
+            .senders(owner)
+            .take_while(|sender| **sender != own_key)
+            .filter_map(|sender| homes.offer_of(sender))
+            .filter(|offer| offer.can_alert.contains(owner))
+            .count() as u64;
+        let is_other_sending = self
+            .senders(owner)
+            .filter(|sender| **sender != own_key)
+            .filter_map(|sender| homes.offer_of(sender))
+            .any(|offer| offer.is_alerting.contains(owner));
         let wait_ms = rank * STAGGER_MS
             + if is_other_sending { SENDING_MS_MAX } else { 0 }
             + if news.may_grow { GATHER_MS_MAX } else { GATHER_MS_MIN };
         // The others cannot see a target at home, so a board that is cut off reports it itself.
-        let is_only_ours = news.announcements.iter().any(|it| it.tracker.definition.home);
+        let is_only_ours =
+            news.announcements.iter().any(|announcement| announcement.tracker.definition.home);
         // A recent answer shows that we would have heard of another member's alert.
         let recently = Timestamp(now.0.saturating_sub(2 * GATHER_MS_MIN)).max(waiting_since);
         now.since(waiting_since) >= wait_ms

@@ -38,7 +38,7 @@ impl HostAllowances {
         may_use_reserve: bool,
     ) -> bool {
         for allowances in self.shares.values_mut().chain([&mut self.totals]) {
-            allowances.retain(|_, it| !it.is_full(now.0));
+            allowances.retain(|_, allowance| !allowance.is_full(now.0));
         }
         self.shares.retain(|_, hosts| !hosts.is_empty());
         let shares = self.shares.entry(owner).or_default();

@@ -58,11 +58,17 @@ impl<'a> Announcement<'a> {
                 AnnouncementKind::StillDown(incident)
             }
             (MonitorState::Down, Some(incident), _) if told.differs_from(true) => {
-                is_newer_than_alert(tracker).then_some(AnnouncementKind::Down(incident))?
+                if !is_newer_than_alert(tracker) {
+                    return None;
+                }
+                AnnouncementKind::Down(incident)
             }
             (MonitorState::Up, _, Some((incident, to))) => AnnouncementKind::WasDown(incident, *to),
             (MonitorState::Up, ..) if told.differs_from(false) => {
-                is_newer_than_alert(tracker).then_some(AnnouncementKind::Up)?
+                if !is_newer_than_alert(tracker) {
+                    return None;
+                }
+                AnnouncementKind::Up
             }
             (MonitorState::Up, ..) => {
                 AnnouncementKind::CertificateEnds(ending_certificate(now, tracker)?)
@@ -119,30 +125,30 @@ impl<'a> Announcement<'a> {
         }
     }
 
+    /// What was wrong, and which homes have seen it.
+    fn cause(&self, now: Timestamp, incident: &OpenIncident, name_of: MemberNames<'_>) -> String {
+        let mut homes: Vec<String> = incident.seen_from.iter().filter_map(name_of).collect();
+        homes.sort();
+        let last = homes.pop().unwrap_or_else(|| "a former member".to_owned());
+        let seen = if !homes.is_empty() {
+            format!("from {} and {last}", homes.join(", "))
+        } else if self.tracker.definition.is_job() {
+            format!("from {last}")
+        } else {
+            format!("only from {last}")
+        };
+        let limit = if self.alerted(now).is_flapping() {
+            let time = words(FLAPPING_UP_AFTER_MS);
+            format!(" It keeps failing, so the all-clear comes once it has worked for {time}.")
+        } else {
+            String::new()
+        };
+        format!("{}. Seen {seen}.{limit}", incident.problem)
+    }
+
     fn text(&self, now: Timestamp, zone: &TimeZone, name_of: MemberNames<'_>) -> String {
-        let format_time = |at| LocalTime::new(at, zone).in_full();
         let Tracker { definition, lasting, changed_at, .. } = self.tracker;
         let name = &definition.name;
-        let cause = |incident: &OpenIncident| {
-            let mut homes: Vec<String> = incident.seen_from.iter().filter_map(name_of).collect();
-            homes.sort();
-            let last = homes.pop().unwrap_or_else(|| "a former member".to_owned());
-            let seen = match (homes.is_empty(), definition.is_job()) {
-                (true, true) => format!("from {last}"),
-                (true, false) => format!("only from {last}"),
-                (false, _) => format!("from {} and {last}", homes.join(", ")),
-            };
-            let limit = match self.alerted(now).is_flapping() {
-                true => {
-                    let time = words(FLAPPING_UP_AFTER_MS);
-                    format!(
-                        " It keeps failing, so the all-clear comes once it has worked for {time}."
-                    )
-                }
-                false => String::new(),
-            };
-            format!("{}. Seen {seen}.{limit}", incident.problem)
-        };
         match self.kind {
             AnnouncementKind::Down(incident) | AnnouncementKind::StillDown(incident) => {
                 let is_repeated = self.is_overdue() && lasting.told.alerted.is_down;
@@ -154,8 +160,8 @@ impl<'a> Announcement<'a> {
                 };
                 format!(
                     "{prefix}{name}{target} is down since {}: {}",
-                    format_time(incident.since.min(now)),
-                    cause(incident)
+                    LocalTime::new(incident.since.min(now), zone).in_full(),
+                    self.cause(now, incident, name_of)
                 )
             }
             AnnouncementKind::Up if !lasting.told.alerted.is_down => format!("{name} is up again."),
@@ -165,12 +171,15 @@ impl<'a> Announcement<'a> {
                 length_ms => format!("{name} is up again, after {}.", words(length_ms)),
             },
             AnnouncementKind::WasDown(incident, to) => {
-                let (from, length) = (format_time(incident.since), words(to.since(incident.since)));
-                format!("{name} was down from {from}, for {length}: {}", cause(incident))
+                let from = LocalTime::new(incident.since, zone).in_full();
+                let length = words(to.since(incident.since));
+                let cause = self.cause(now, incident, name_of);
+                format!("{name} was down from {from}, for {length}: {cause}")
             }
             AnnouncementKind::CertificateEnds(at) => {
                 let left = words(at.since(now));
-                format!("The certificate of {name} ends on {}, in {left}.", format_time(at))
+                let end = LocalTime::new(at, zone).in_full();
+                format!("The certificate of {name} ends on {end}, in {left}.")
             }
         }
     }

@@ -66,6 +66,11 @@ impl Schedule {
         Ok(schedule)
     }
 
+    /// The schedule of a line, or `None` if this board cannot read it or does not know its zone.
+    fn load(line: &str, zone: Option<&TimeZone>) -> Option<Box<Schedule>> {
+        Schedule::parse(line, zone?.clone()).ok().map(Box::new)
+    }
+
     /// The first scheduled time that is later than `at`.
     pub(crate) fn next_after(&self, at: Timestamp) -> Option<Timestamp> {
         let (from, found) = self.last_search.get();
@@ -82,12 +87,15 @@ impl Schedule {
 impl Calendar {
     pub(crate) fn load(definition: &Definition, node: &Surroundings<'_>) -> Calendar {
         let timing = &definition.timing;
-        let zone = timing.time_zone.as_deref().map_or(Some(TimeZone::UTC), node.find_zone);
-        let parse = |line: &str| Schedule::parse(line, zone.clone()?).ok().map(Box::new);
+        let zone = match timing.time_zone.as_deref() {
+            Some(name) => (node.find_zone)(name),
+            None => Some(TimeZone::UTC),
+        };
+        let maintenance = timing.maintenance.as_ref();
         Calendar {
-            runs: timing.cron.as_deref().and_then(parse),
-            windows: timing.maintenance.as_ref().and_then(|it| parse(&it.cron)),
-            window_ms: timing.maintenance.as_ref().map_or(0, |it| u64::from(it.seconds) * 1_000),
+            runs: timing.cron.as_deref().and_then(|line| Schedule::load(line, zone.as_ref())),
+            windows: maintenance.and_then(|window| Schedule::load(&window.cron, zone.as_ref())),
+            window_ms: maintenance.map_or(0, |window| u64::from(window.seconds) * 1_000),
             zone,
             is_loaded: true,
         }
@@ -113,12 +121,13 @@ impl Calendar {
         let next = match (&definition.timing.cron, &self.zone) {
             (Some(_), _) => {
                 let runs = self.runs.as_ref();
-                let next = runs.and_then(|it| it.next_after(last.plus(EARLY_REPORT_MS)));
+                let next = runs.and_then(|runs| runs.next_after(last.plus(EARLY_REPORT_MS)));
                 next.unwrap_or(plain.plus(DAYLIGHT_SAVING_MS))
             }
             (None, Some(zone)) if period_ms % DAY_MS == 0 => {
-                let offset = |at| to_zoned(at, zone).offset().seconds();
-                let set_back_seconds = offset(last) - offset(plain.plus(DAYLIGHT_SAVING_MS));
+                let before = to_zoned(last, zone).offset();
+                let after = to_zoned(plain.plus(DAYLIGHT_SAVING_MS), zone).offset();
+                let set_back_seconds = before.seconds() - after.seconds();
                 plain.plus(u64::try_from(set_back_seconds).unwrap_or(0) * 1_000)
             }
             (None, _) => plain,

@@ -73,7 +73,9 @@ impl Catalog {
         }
         if is_sealed {
             list.sealed_number = number;
-            list.entries.retain(|_, it| it.0 > number || matches!(it.1, MonitorRecord::Set(_)));
+            list.entries.retain(|_, (held, record)| {
+                *held > number || matches!(record, MonitorRecord::Set(_))
+            });
         }
     }
 
@@ -108,8 +110,11 @@ impl Catalog {
     /// This member's changes that the others cannot find in the chain yet.
     pub(crate) fn own_unsealed(&self) -> impl Iterator<Item = FrameItem> {
         self.lists.get(&self.own_key).into_iter().flat_map(|list| {
-            let unsealed = list.entries.values().filter(|it| it.0 > list.sealed_number);
-            unsealed.map(|(number, it)| FrameItem::Unsealed { number: *number, text: it.to_text() })
+            let unsealed = list.entries.values().filter(|entry| entry.0 > list.sealed_number);
+            unsealed.map(|(number, record)| FrameItem::Unsealed {
+                number: *number,
+                text: record.to_text(),
+            })
         })
     }
 }

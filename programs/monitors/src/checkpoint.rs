@@ -61,18 +61,20 @@ impl Checkpoints {
         let saved = self.last.monitors.iter().map(|(id, state, _)| (*id, *state));
         // The node knows only roughly when its power has failed. Pauses that double after an
         // incident make sure that the bad time is not kept without the good time after it.
-        let interval_ms = match trackers.values().map(|it| (it.id, it.state)).eq(saved) {
-            true => self.last.at.since(self.transition_at),
-            false if self.transition_at == now => return true,
-            false => 0,
-        };
+        let is_unchanged = trackers.values().map(|tracker| (tracker.id, tracker.state)).eq(saved);
+        if !is_unchanged && self.transition_at == now {
+            return true;
+        }
+        let interval_ms = if is_unchanged { self.last.at.since(self.transition_at) } else { 0 };
         let interval_ms = interval_ms.clamp(INTERVAL_MS_MIN, HISTORY_SAVE_INTERVAL_MS);
         now.0.abs_diff(self.last.at.0) >= interval_ms
     }
 
     pub(crate) fn take(&mut self, now: Timestamp, trackers: &mut BTreeMap<MonitorId, Tracker>) {
         let from = Timestamp(now.0.saturating_sub(HISTORY_SAVE_INTERVAL_MS));
-        let monitors = trackers.values().map(|it| (it.id, it.state, it.uptime.sums_since(from)));
+        let monitors = trackers
+            .values()
+            .map(|tracker| (tracker.id, tracker.state, tracker.uptime.sums_since(from)));
         self.last = Rc::new(Checkpoint { at: now, monitors: monitors.collect() });
         for tracker in trackers.values_mut() {
             tracker.checkpointed_reports = tracker.lasting.job.reports();

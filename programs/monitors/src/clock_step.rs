@@ -13,13 +13,15 @@ const SETBACK_MS_MAX: i64 = 1_000;
 
 /// By how many milliseconds the clock was set between two readings, if it was.
 pub(crate) fn detect(before: Timestamp, now: Timestamp) -> Option<i64> {
-    Some(distance_ms(before, now)).filter(|ms| !(-SETBACK_MS_MAX..=GAP_MS_MAX).contains(ms))
+    let step_ms = distance_ms(before, now);
+    if (-SETBACK_MS_MAX..=GAP_MS_MAX).contains(&step_ms) { None } else { Some(step_ms) }
 }
 
 /// The milliseconds from one time to another, which are negative if that is earlier.
 pub(crate) fn distance_ms(from: Timestamp, to: Timestamp) -> i64 {
-    let signed = |ms| i64::try_from(ms).unwrap_or(i64::MAX);
-    signed(to.since(from)) - signed(from.since(to))
+    let forward_ms = i64::try_from(to.since(from)).unwrap_or(i64::MAX);
+    let backward_ms = i64::try_from(from.since(to)).unwrap_or(i64::MAX);
+    forward_ms - backward_ms
 }
 
 pub(crate) fn shift(at: Timestamp, ms: i64) -> Timestamp {

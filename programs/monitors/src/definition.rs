@@ -174,9 +174,10 @@ impl MonitorId {
 impl Definition {
     /// Whether the definition keeps all limits. Another member's is used only if it does.
     pub fn is_valid(&self) -> bool {
-        let (every, timeout) = match self.is_job() {
-            true => (JOB_EVERY_SECONDS, JOB_GRACE_SECONDS),
-            false => (PROBE_EVERY_SECONDS, PROBE_TIMEOUT_SECONDS),
+        let (every, timeout) = if self.is_job() {
+            (JOB_EVERY_SECONDS, JOB_GRACE_SECONDS)
+        } else {
+            (PROBE_EVERY_SECONDS, PROBE_TIMEOUT_SECONDS)
         };
         is_name(&self.name)
             && every.contains(&self.every_seconds)
@@ -225,12 +226,11 @@ impl Timing {
     /// agree on which definition is in force.
     fn is_valid(&self) -> bool {
         let mut patience = self.down_after_seconds.iter().chain(&self.up_after_seconds);
-        let is_window = |it: &MaintenanceWindow| {
-            is_short_line(&it.cron) && MAINTENANCE_SECONDS.contains(&it.seconds)
-        };
         patience.all(|seconds| PATIENCE_SECONDS.contains(seconds))
-            && self.cron.iter().chain(&self.time_zone).all(|it| is_short_line(it))
-            && self.maintenance.iter().all(is_window)
+            && self.cron.iter().chain(&self.time_zone).all(|text| is_short_line(text))
+            && self.maintenance.iter().all(|window| {
+                is_short_line(&window.cron) && MAINTENANCE_SECONDS.contains(&window.seconds)
+            })
     }
 }
 
@@ -249,7 +249,8 @@ impl Check {
     fn without_newer_settings(&self) -> Check {
         let mut check = self.clone();
         if let Check::Http { absent, json, .. } = &mut check {
-            (*absent, *json) = (None, None);
+            *absent = None;
+            *json = None;
         }
         check
     }
@@ -279,19 +280,15 @@ impl Check {
     }
 
     fn is_valid(&self) -> bool {
-        let is_keyword = |text: &String| !text.is_empty() && is_short_line(text);
         match self {
             Check::Http { url, keyword, absent, json, statuses, .. } => {
-                let is_normal = |parsed: Url| {
-                    matches!(parsed.scheme(), "http" | "https")
-                        && !parsed.authority().contains('@')
-                        && parsed.as_str() == url
-                };
                 url.len() <= URL_BYTES_MAX
-                    && Url::parse(url).is_ok_and(is_normal)
+                    && is_normal_url(url)
                     && self.host().is_some_and(|host| is_host(&host))
-                    && keyword.iter().chain(absent).all(is_keyword)
-                    && json.iter().all(|it| is_short_line(&it.pointer) && is_short_line(&it.equals))
+                    && keyword.iter().chain(absent).all(|text| is_keyword(text))
+                    && json
+                        .iter()
+                        .all(|json| is_short_line(&json.pointer) && is_short_line(&json.equals))
                     && (1..=STATUS_RANGES_MAX).contains(&statuses.len())
             }
             Check::Tcp { host, port } => is_host(host) && *port > 0,
@@ -299,7 +296,7 @@ impl Check {
             Check::Dns { name, server, expect, .. } => {
                 is_host(name)
                     && server.iter().all(|(host, port)| is_host(host) && *port > 0)
-                    && expect.iter().all(is_keyword)
+                    && expect.as_deref().is_none_or(is_keyword)
             }
             Check::Job { .. } => true,
         }
@@ -322,8 +319,9 @@ impl fmt::Display for Check {
 /// Whether a text can name a monitor: any visible line that is safe for a terminal. Browsers drop
 /// `.` and `..` from the path of a URL, so a name needs more than dots.
 pub fn is_name(text: &str) -> bool {
-    text.contains(|it: char| it != '.' && !it.is_whitespace() && !is_invisible(it))
-        && text.trim() == text
+    text.contains(|character: char| {
+        character != '.' && !character.is_whitespace() && !is_invisible(character)
+    }) && text.trim() == text
         && text.len() <= NAME_BYTES_MAX
         && text.chars().count() <= NAME_CHARS_MAX
         && !text.contains(is_active)
@@ -343,14 +341,27 @@ fn is_short_line(text: &str) -> bool {
     text.len() <= KEYWORD_BYTES_MAX && !text.contains(is_active)
 }
 
+fn is_keyword(text: &str) -> bool {
+    !text.is_empty() && is_short_line(text)
+}
+
+/// Whether a text is an `http` or `https` URL in its normal form, without a user or password.
+fn is_normal_url(text: &str) -> bool {
+    let Ok(url) = Url::parse(text) else { return false };
+    matches!(url.scheme(), "http" | "https")
+        && !url.authority().contains('@')
+        && url.as_str() == text
+}
+
 /// Whether a text is an IP address, or a host name in lower-case ASCII without a final dot.
 pub fn is_host(text: &str) -> bool {
-    let is_label = |label: &str| {
-        (1..=63).contains(&label.len())
-            && !label.starts_with('-')
-            && label.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_'))
-    };
     text.parse::<IpAddr>().is_ok() || text.len() <= 253 && text.split('.').all(is_label)
+}
+
+fn is_label(label: &str) -> bool {
+    (1..=63).contains(&label.len())
+        && !label.starts_with('-')
+        && label.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_'))
 }
 
 /// The hash by which every member recognises the secret of a ping URL.

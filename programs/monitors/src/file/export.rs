@@ -28,7 +28,9 @@ pub fn export_monitors(monitors: &[OwnMonitor], with_secrets: bool) -> String {
         file.schedule(definition);
         file.check(&definition.check);
         file.timing(&definition.timing);
-        file.text("secret", secrets.ping.clone().filter(|_| with_secrets));
+        if with_secrets {
+            file.text("secret", secrets.ping.clone());
+        }
         let is_obvious = definition.check.host().is_some_and(|host| is_at_home(&host));
         file.flag("home", definition.home && !is_obvious);
         file.flag("public", definition.public);
@@ -39,16 +41,16 @@ pub fn export_monitors(monitors: &[OwnMonitor], with_secrets: bool) -> String {
 
 impl FileText {
     fn schedule(&mut self, definition: &Definition) {
-        let (every, timeout) = (definition.every_seconds, definition.timeout_seconds);
-        let unless = |seconds, default| (seconds != default).then(|| format_seconds(seconds));
+        let every = definition.every_seconds;
+        let timeout = definition.timeout_seconds;
         if definition.is_job() {
             self.text("job", definition.timing.cron.is_none().then(|| format_seconds(every)));
             self.text("cron", definition.timing.cron.clone());
-            self.text("grace", unless(timeout, default_grace(every)));
+            self.seconds("grace", timeout, default_grace(every));
         } else {
             self.text("target", Some(definition.check.to_string()));
-            self.text("every", unless(every, DEFAULT_EVERY_SECONDS));
-            self.text("timeout", unless(timeout, DEFAULT_TIMEOUT_SECONDS));
+            self.seconds("every", every, DEFAULT_EVERY_SECONDS);
+            self.seconds("timeout", timeout, DEFAULT_TIMEOUT_SECONDS);
         }
     }
 
@@ -67,8 +69,9 @@ impl FileText {
                 self.text("keyword", keyword.clone());
                 self.text("absent", absent.clone());
                 self.text("json_value", json.as_ref().map(ToString::to_string));
-                let is_default = *statuses == [DEFAULT_STATUSES];
-                self.text("status", (!is_default).then(|| format_statuses(statuses)));
+                if *statuses != [DEFAULT_STATUSES] {
+                    self.text("status", Some(format_statuses(statuses)));
+                }
                 self.flag("insecure", *insecure);
                 if *certificate_days != DEFAULT_CERTIFICATE_DAYS {
                     self.0 += &format!("certificate_days = {certificate_days}\n");
@@ -79,11 +82,12 @@ impl FileText {
                 }
             }
             Check::Dns { name: _, record, server, expect } => {
-                let address =
-                    |(host, port): &(String, u16)| format!("{}:{port}", bracket_ipv6(host));
-                let name = format!("{record:?}").to_uppercase();
-                self.text("type", (*record != RecordType::A).then_some(name));
-                self.text("server", server.as_ref().map(address));
+                if *record != RecordType::A {
+                    self.text("type", Some(format!("{record:?}").to_uppercase()));
+                }
+                if let Some((host, port)) = server {
+                    self.text("server", Some(format!("{}:{port}", bracket_ipv6(host))));
+                }
                 self.text("expect", expect.clone());
             }
             Check::Tcp { .. } | Check::Ping { .. } | Check::Job { .. } => {}
@@ -100,6 +104,12 @@ impl FileText {
     fn text(&mut self, key: &str, value: Option<String>) {
         if let Some(value) = value {
             self.0 += &format!("{key} = {}\n", Value::String(value));
+        }
+    }
+
+    fn seconds(&mut self, key: &str, seconds: u32, default: u32) {
+        if seconds != default {
+            self.text(key, Some(format_seconds(seconds)));
         }
     }
 

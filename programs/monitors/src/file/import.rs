@@ -58,12 +58,13 @@ pub fn plan_import(
             Err(LineError(section.line_of(key), RequestError::new(message, action)))
         };
         let name = fold_name(&wanted.request.name);
-        if listed.iter().any(|it| fold_name(&it.0.name) == name) {
+        if listed.iter().any(|monitor| fold_name(&monitor.0.name) == name) {
             return refuse("name", "an earlier monitor has the same name", "rename one of them");
         }
-        let old = others.iter().position(|it| fold_name(&it.0.name) == name);
+        let old = others.iter().position(|monitor| fold_name(&monitor.0.name) == name);
         let old = old.map(|at| others.remove(at));
-        let new = define(&wanted, old, context).map_err(|it| locate(it, section, old, context))?;
+        let new =
+            define(&wanted, old, context).map_err(|error| locate(error, section, old, context))?;
         let staying = if removes_others { &[][..] } else { &others };
         if listed.len() + staying.len() >= MONITORS_PER_MEMBER_MAX {
             let message = format!("a member can have {MONITORS_PER_MEMBER_MAX} monitors");
@@ -71,7 +72,7 @@ pub fn plan_import(
         }
         // The reports of one job would hide that the other has stopped.
         let mut rest = listed.iter().chain(staying.iter().copied());
-        if new.0.is_job() && rest.any(|it| it.0.check == new.0.check) {
+        if new.0.is_job() && rest.any(|monitor| monitor.0.check == new.0.check) {
             return refuse("secret", "another job has the same secret", "give it to only one job");
         }
         plan.include(&wanted, old, &new);
@@ -94,7 +95,8 @@ impl ImportPlan {
             Some(old) if old == new => ImportOutcome::Unchanged,
             Some(_) => ImportOutcome::Changed,
         };
-        let (definition, old) = (&new.0, old.map(|old| &old.0));
+        let definition = &new.0;
+        let old = old.map(|old| &old.0);
         let has_new_check = old.is_none_or(|old| old.check != definition.check);
         let note = if definition.is_job() && has_new_check && wanted.secret.is_none() {
             Some("the job has a new address to call")
@@ -113,7 +115,8 @@ impl ImportPlan {
         if outcome != ImportOutcome::Unchanged {
             self.changes.push(Change::Set(Box::new(new.clone())));
         }
-        let (name, note) = (definition.name.clone(), note.map(str::to_owned));
+        let name = definition.name.clone();
+        let note = note.map(str::to_owned);
         self.outcomes.push(ImportedMonitor { name, outcome, note });
     }
 }
@@ -137,7 +140,8 @@ fn define(
         new.home |= request.home.is_none() && old.home && old.check.host() == new.check.host();
         match (&old.check, &mut new.check) {
             (Check::Job { .. }, Check::Job { .. }) if wanted.secret.is_none() => {
-                (new.check, secrets) = (old.check.clone(), old_secrets.clone());
+                new.check = old.check.clone();
+                secrets = old_secrets.clone();
             }
             (
                 Check::Http { url: old_url, has_headers: true, .. },
@@ -172,9 +176,9 @@ fn locate(
     old: Option<&OwnMonitor>,
     context: &RequestContext,
 ) -> LineError {
-    let is_cause = |key: &&str| {
-        let wanted = section.read(Some(key));
-        wanted.is_ok_and(|it| define(&it, old, context).err().as_ref() != Some(&error))
-    };
-    LineError(section.line_of(section.keys().rfind(is_cause).unwrap_or("name")), error)
+    let cause = section.keys().rfind(|key| {
+        let Ok(wanted) = section.read(Some(key)) else { return false };
+        define(&wanted, old, context).err().as_ref() != Some(&error)
+    });
+    LineError(section.line_of(cause.unwrap_or("name")), error)
 }
