@@ -104,8 +104,8 @@ impl ReportedUptime {
             *self = ReportedUptime::default();
         }
         let limit = if is_no_other { sums } else { &self.highest };
-        let (hours, days) =
-            (sums.hours.limited_by(&limit.hours), sums.days.limited_by(&limit.days));
+        let hours = sums.hours.limited_by(&limit.hours);
+        let days = sums.days.limited_by(&limit.days);
         self.homes.push(home);
         self.highest.raise_to(sums);
         Uptime { hours, days, ..Uptime::default() }
@@ -115,25 +115,26 @@ impl ReportedUptime {
 impl<const LENGTH_MS: u64, const COUNT: usize> Periods<LENGTH_MS, COUNT> {
     fn at(&mut self, time: Timestamp) -> &mut PeriodSums {
         let number = time.0 / LENGTH_MS;
-        let index = self.0.iter().rposition(|sums| sums.number == number).unwrap_or_else(|| {
-            if self.0.len() >= COUNT {
-                let distance = |index: &usize| self.0[*index].number.abs_diff(number);
-                // A clock that is far behind must not evict the newest period.
-                let farthest = (0..COUNT / 2).max_by_key(distance);
-                self.0.remove(farthest.unwrap_or(0));
-            }
-            self.0.push_back(PeriodSums { number, ..PeriodSums::default() });
-            self.0.len() - 1
-        });
+        if let Some(index) = self.0.iter().rposition(|sums| sums.number == number) {
+            return &mut self.0[index];
+        }
+        if self.0.len() >= COUNT {
+            // A clock that is far behind must not evict the newest period.
+            let farthest =
+                (0..COUNT / 2).max_by_key(|index| self.0[*index].number.abs_diff(number));
+            self.0.remove(farthest.unwrap_or(0));
+        }
+        let index = self.0.len();
+        self.0.push_back(PeriodSums { number, ..PeriodSums::default() });
         &mut self.0[index]
     }
 
     fn find(&self, number: u64) -> Option<&PeriodSums> {
-        self.0.iter().take(COUNT).find(|it| it.number == number)
+        self.0.iter().take(COUNT).find(|sums| sums.number == number)
     }
 
     fn since(&self, from: Timestamp) -> Self {
-        Periods(self.0.iter().filter(|it| it.number >= from.0 / LENGTH_MS).copied().collect())
+        Periods(self.0.iter().filter(|sums| sums.number >= from.0 / LENGTH_MS).copied().collect())
     }
 
     fn raise_to(&mut self, other: &Self) {
@@ -142,13 +143,14 @@ impl<const LENGTH_MS: u64, const COUNT: usize> Periods<LENGTH_MS, COUNT> {
             sums.up_seconds = sums.up_seconds.max(other.up_seconds);
             sums.down_seconds = sums.down_seconds.max(other.down_seconds);
             if other.responses > sums.responses {
-                (sums.response_ms, sums.responses) = (other.response_ms, other.responses);
+                sums.response_ms = other.response_ms;
+                sums.responses = other.responses;
             }
         }
     }
 
     fn limited_by(&self, limits: &Self) -> Self {
-        let limit = |sums: &PeriodSums| {
+        let limited = self.0.iter().take(COUNT).filter_map(|sums| {
             let limit = limits.find(sums.number)?;
             Some(PeriodSums {
                 number: sums.number,
@@ -156,14 +158,16 @@ impl<const LENGTH_MS: u64, const COUNT: usize> Periods<LENGTH_MS, COUNT> {
                 down_seconds: sums.down_seconds.min(limit.down_seconds),
                 ..PeriodSums::default()
             })
-        };
-        Periods(self.0.iter().take(COUNT).filter_map(limit).collect())
+        });
+        Periods(limited.collect())
     }
 
     /// The last `COUNT` periods.
     pub(crate) fn describe(&self, now: Timestamp) -> Vec<PeriodDocument> {
-        let (last, length) = (now.0 / LENGTH_MS, u32::try_from(LENGTH_MS / 1_000).unwrap_or(0));
-        let describe = |number: u64| {
+        let last = now.0 / LENGTH_MS;
+        let first = last.saturating_sub(COUNT as u64 - 1);
+        let length = u32::try_from(LENGTH_MS / 1_000).unwrap_or(0);
+        let periods = (first..=last).map(|number| {
             let sums = self.find(number).copied().unwrap_or_default();
             let down_seconds = sums.down_seconds.min(length);
             PeriodDocument {
@@ -172,7 +176,7 @@ impl<const LENGTH_MS: u64, const COUNT: usize> Periods<LENGTH_MS, COUNT> {
                 down_seconds,
                 time_ms: sums.response_ms.checked_div(sums.responses),
             }
-        };
-        (last.saturating_sub(COUNT as u64 - 1)..=last).map(describe).collect()
+        });
+        periods.collect()
     }
 }

@@ -74,6 +74,23 @@ struct Link {
     uptime_sent_at: Timestamp,
 }
 
+impl Link {
+    fn new(peer: PeerId) -> Link {
+        Link {
+            peer,
+            offer: None,
+            unanswered_since: None,
+            is_silent: false,
+            open_call: None,
+            wants_greeting: true,
+            is_new_speaker: false,
+            greeted_at: None,
+            wants_uptime_from: None,
+            uptime_sent_at: Timestamp(0),
+        }
+    }
+}
+
 impl Homes {
     pub(crate) fn new(own_key: PublicKey, now: Timestamp) -> Homes {
         Homes {
@@ -98,7 +115,8 @@ impl Homes {
     pub(crate) fn restart(&mut self, now: Timestamp) {
         let Homes { helpers, complete_until, .. } =
             std::mem::replace(self, Homes::new(self.own_key, now));
-        (self.helpers, self.complete_until) = (helpers, complete_until.min(now));
+        self.helpers = helpers;
+        self.complete_until = complete_until.min(now);
     }
 
     /// Follows the node's connections, and finds out who has fallen silent.
@@ -110,7 +128,9 @@ impl Homes {
                 link.unanswered_since.is_some_and(|at| now.since(at) >= SILENT_AFTER_MS);
         }
         self.helpers.retain(|owner, _| (node.name_of)(owner).is_some());
-        (self.line, self.doubt_at, self.member_count) = (node.line, None, node.member_count);
+        self.line = node.line;
+        self.doubt_at = None;
+        self.member_count = node.member_count;
         let is_online = self.links.keys().any(|member| self.offer_of(member).is_some());
         self.online_since = is_online.then(|| self.online_since.unwrap_or(now));
         if self.online_since.is_some_and(|at| now.since(at) >= SETTLED_MS) {
@@ -120,21 +140,9 @@ impl Homes {
     }
 
     fn link(&mut self, member: PublicKey, peer: PeerId) -> &mut Link {
-        let new = || Link {
-            peer,
-            offer: None,
-            unanswered_since: None,
-            is_silent: false,
-            open_call: None,
-            wants_greeting: true,
-            is_new_speaker: false,
-            greeted_at: None,
-            wants_uptime_from: None,
-            uptime_sent_at: Timestamp(0),
-        };
-        let link = self.links.entry(member).or_insert_with(new);
+        let link = self.links.entry(member).or_insert_with(|| Link::new(peer));
         if link.peer != peer {
-            *link = Link { offer: link.offer.take(), ..new() };
+            *link = Link { offer: link.offer.take(), ..Link::new(peer) };
         }
         link
     }
@@ -143,10 +151,12 @@ impl Homes {
     pub(crate) fn receive(&mut self, now: Timestamp, from: (PeerId, PublicKey), item: &FrameItem) {
         let (peer, member) = from;
         let link = self.link(member, peer);
-        (link.unanswered_since, link.is_silent) = (None, false);
+        link.unanswered_since = None;
+        link.is_silent = false;
         match item {
             FrameItem::Offer(offer) if is_valid_offer(&member, offer) => {
-                link.is_new_speaker |= link.offer.replace(offer.clone()).is_none();
+                link.is_new_speaker |= link.offer.is_none();
+                link.offer = Some(offer.clone());
                 self.helpers.insert(member, offer.helpers.clone());
             }
             FrameItem::WantUptime(from) => link.wants_uptime_from = Some(*from),
@@ -162,18 +172,21 @@ impl Homes {
     /// Chooses our helpers: members that are willing and present, and among those our watchers,
     /// which can also send the alert. A helper that is away stays until there is a better one.
     pub(crate) fn choose_helpers(&mut self, watchers: &[PublicKey]) -> Vec<PublicKey> {
-        let is_willing = |key: &PublicKey| {
-            let offer = self.links.get(key).and_then(|link| link.offer.as_ref());
-            offer.is_some_and(|offer| offer.probes_for_others)
-        };
         let before = self.helpers_of(&self.own_key);
         let mut helpers = before.to_vec();
-        helpers.extend(self.links.keys().filter(|key| is_willing(key) && !before.contains(key)));
-        helpers.sort_by_key(|key| (!is_willing(key), !watchers.contains(key)));
+        helpers
+            .extend(self.links.keys().filter(|key| self.is_willing(key) && !before.contains(key)));
+        helpers.sort_by_key(|key| (!self.is_willing(key), !watchers.contains(key)));
         helpers.truncate(HELPERS_MAX);
         helpers.sort();
         self.helpers.insert(self.own_key, helpers.clone());
         helpers
+    }
+
+    /// Whether a member is connected, and offers to probe for others.
+    fn is_willing(&self, member: &PublicKey) -> bool {
+        let offer = self.links.get(member).and_then(|link| link.offer.as_ref());
+        offer.is_some_and(|offer| offer.probes_for_others)
     }
 
     pub(crate) fn helpers_of(&self, owner: &PublicKey) -> &[PublicKey] {
@@ -304,21 +317,24 @@ impl Homes {
         greeting: impl Fn() -> Vec<FrameItem>,
         uptime: impl Fn(Timestamp) -> Vec<FrameItem>,
     ) -> Vec<(PeerId, Vec<u8>)> {
-        let (broadcast, mut frames) = (std::mem::take(&mut self.broadcast), Vec::new());
+        let broadcast = std::mem::take(&mut self.broadcast);
+        let mut frames = Vec::new();
         for link in self.links.values_mut() {
             let mut items = if link.offer.is_some() { broadcast.clone() } else { Vec::new() };
             let may_greet = link.greeted_at.is_none_or(|at| now.since(at) >= GREETING_INTERVAL_MS);
-            if std::mem::take(&mut link.is_new_speaker) || link.wants_greeting && may_greet {
+            if link.is_new_speaker || link.wants_greeting && may_greet {
                 items.push(FrameItem::Offer(self.own_offer.clone()));
                 items.extend(greeting());
                 if link.greeted_at.is_none() {
                     items.extend([FrameItem::WantAll, FrameItem::WantUptime(self.complete_until)]);
                 }
-                (link.wants_greeting, link.greeted_at) = (false, Some(now));
+                link.is_new_speaker = false;
+                link.wants_greeting = false;
+                link.greeted_at = Some(now);
             }
             items.extend(link.open_call.take().map(FrameItem::Present));
             let may_send_uptime = now.since(link.uptime_sent_at) >= UPTIME_INTERVAL_MS;
-            if let Some(from) = link.wants_uptime_from.take_if(|_| may_send_uptime) {
+            if may_send_uptime && let Some(from) = link.wants_uptime_from.take() {
                 items.extend(uptime(from));
                 link.uptime_sent_at = now;
             }

@@ -31,8 +31,10 @@ pub(crate) struct IncidentLog {
     accounts: BTreeMap<PublicKey, BTreeMap<(MonitorId, Timestamp), IncidentAccount>>,
     /// Our own reports that the node has not yet taken as records, the oldest first.
     pub unwritten: VecDeque<IncidentReport>,
-    /// The present UTC day, and how many incidents of each owner we have written on it.
-    recorded_today: (u64, BTreeMap<PublicKey, u32>),
+    /// The present UTC day.
+    today: u64,
+    /// How many incidents of each owner we have written on that day.
+    recorded_today: BTreeMap<PublicKey, u32>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -66,7 +68,11 @@ impl IncidentLog {
         account.to = account.to.or(to.map(|to| to.max(from)));
         account.durability = account.durability.max(durability);
         if self.accounts.values().map(BTreeMap::len).sum::<usize>() > ACCOUNTS_MAX {
-            let longest = self.accounts.values_mut().max_by_key(|it| it.len()).expect("it is full");
+            let longest = self
+                .accounts
+                .values_mut()
+                .max_by_key(|accounts| accounts.len())
+                .expect("it is full");
             let mut keys: Vec<_> = longest.keys().copied().collect();
             keys.sort_by_key(|(_, from)| *from);
             for key in &keys[..keys.len().div_ceil(8)] {
@@ -83,13 +89,15 @@ impl IncidentLog {
         report: IncidentReport,
         is_for_chain: bool,
     ) {
-        if self.recorded_today.0 != now.0 / DAY_MS {
-            self.recorded_today = (now.0 / DAY_MS, BTreeMap::new());
+        let today = now.0 / DAY_MS;
+        if self.today != today {
+            self.today = today;
+            self.recorded_today.clear();
         }
         let key = (MonitorId::new(&report.owner, &report.name), report.from);
         let held = self.accounts.get(&own_key).and_then(|own| own.get(&key));
-        let is_begun = held.is_some_and(|it| it.durability >= Durability::Written);
-        let count = self.recorded_today.1.entry(report.owner).or_default();
+        let is_begun = held.is_some_and(|account| account.durability >= Durability::Written);
+        let count = self.recorded_today.entry(report.owner).or_default();
         let is_wanted = is_begun || is_for_chain && *count < DAILY_RECORDED_PER_OWNER_MAX;
         if is_wanted && self.unwritten.len() < UNWRITTEN_MAX {
             *count += u32::from(!is_begun);
@@ -102,11 +110,16 @@ impl IncidentLog {
 
     /// The text of the next record to write, and how many reports it holds.
     pub(crate) fn next_record(&self) -> Option<(String, usize)> {
-        let record = |count| {
+        let mut longest = None;
+        for count in 1..=self.unwritten.len() {
             let reports = self.unwritten.iter().take(count).cloned().collect();
-            (MonitorRecord::Incidents(reports).to_text(), count)
-        };
-        (1..=self.unwritten.len()).map(record).take_while(|it| it.0.len() <= CONTENT_MAX).last()
+            let text = MonitorRecord::Incidents(reports).to_text();
+            if text.len() > CONTENT_MAX {
+                break;
+            }
+            longest = Some((text, count));
+        }
+        longest
     }
 
     /// The incidents of a monitor, the newest first.
@@ -117,21 +130,24 @@ impl IncidentLog {
         own_key: &PublicKey,
         name_of: MemberNames<'_>,
     ) -> Vec<IncidentDocument> {
-        let describe = |group: Vec<(&PublicKey, &IncidentAccount)>| {
-            let by = |writer: &PublicKey| group.iter().find(|it| it.0 == writer);
-            let (_, model) = by(own_key).or(group.get(1)).or(by(owner))?;
+        let incidents = self.group_accounts(id).into_iter().rev().filter_map(|group| {
+            let ours = group.iter().find(|(writer, _)| *writer == own_key);
+            let owners = group.iter().find(|(writer, _)| *writer == owner);
+            let (_, model) = ours.or(group.get(1)).or(owners)?;
             // A member that was off notices the end late, so the earliest end counts. The owner
             // might want it earlier still, so its word counts only if there is no other.
-            let ends = group.iter().filter_map(|(writer, it)| Some((*writer == owner, it.to?)));
-            let sealed = group.iter().filter(|(_, it)| it.durability == Durability::Sealed);
+            let ends =
+                group.iter().filter_map(|(writer, account)| Some((*writer == owner, account.to?)));
+            let sealed =
+                group.iter().filter(|(_, account)| account.durability == Durability::Sealed);
             Some(IncidentDocument {
                 from: model.from,
                 to: ends.min().map(|(_, to)| to.max(model.from)),
                 reason: model.problem.to_string(),
                 sealed_by: sealed.filter_map(|(writer, _)| name_of(writer)).collect(),
             })
-        };
-        self.group_accounts(id).into_iter().rev().filter_map(describe).collect()
+        });
+        incidents.collect()
     }
 
     /// The accounts of a monitor with their writers, in one group for each incident.
@@ -144,18 +160,26 @@ impl IncidentLog {
         all.sort_by_key(|(_, account)| account.from);
         let mut groups: Vec<Vec<(&PublicKey, &IncidentAccount)>> = Vec::new();
         for (writer, account) in all {
-            let fits = |group: &&mut Vec<(&PublicKey, &IncidentAccount)>| {
-                group.iter().all(|(other_writer, other)| {
-                    *other_writer != writer
-                        && account.from.since(other.from) <= SAME_INCIDENT_MS
-                        && other.to.is_none_or(|to| account.from <= to)
-                })
-            };
-            match groups.last_mut().filter(fits) {
-                Some(group) => group.push((writer, account)),
-                None => groups.push(vec![(writer, account)]),
+            match groups.last_mut() {
+                Some(group) if is_same_incident(group, writer, account) => {
+                    group.push((writer, account))
+                }
+                _ => groups.push(vec![(writer, account)]),
             }
         }
         groups
     }
+}
+
+/// Whether an account is about the same incident as a group of accounts that began no later.
+fn is_same_incident(
+    group: &[(&PublicKey, &IncidentAccount)],
+    writer: &PublicKey,
+    account: &IncidentAccount,
+) -> bool {
+    group.iter().all(|(other_writer, other)| {
+        *other_writer != writer
+            && account.from.since(other.from) <= SAME_INCIDENT_MS
+            && other.to.is_none_or(|to| account.from <= to)
+    })
 }

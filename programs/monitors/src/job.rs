@@ -58,7 +58,8 @@ impl Job {
         }
         self.awaits_success &= !has_ended || other.failure.is_some();
         self.clock_shift_ms = if has_ended { 0 } else { self.clock_shift_ms.max(0) };
-        (self.reports, self.proof) = (reports, None);
+        self.reports = reports;
+        self.proof = None;
         true
     }
 
@@ -99,8 +100,10 @@ impl Job {
     /// Gives the job a whole period from this time. A new secret needs a new key.
     pub(crate) fn begin_period(&mut self, at: Timestamp, secret_hash: Hash) {
         self.period_from = at;
-        if self.secret_hash.replace(secret_hash) != Some(secret_hash) {
-            (self.key, self.proof) = (None, None);
+        if self.secret_hash != Some(secret_hash) {
+            self.secret_hash = Some(secret_hash);
+            self.key = None;
+            self.proof = None;
         }
     }
 

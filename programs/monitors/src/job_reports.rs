@@ -66,9 +66,13 @@ impl JobReports {
             // A job that crashes and starts again must not put off its deadline.
             JobSignal::Started if awaits_end => {}
             JobSignal::Started => self.started_at = at,
-            JobSignal::Succeeded => (self.ended_at, self.failure) = (at, None),
+            JobSignal::Succeeded => {
+                self.ended_at = at;
+                self.failure = None;
+            }
             JobSignal::Failed(code) => {
-                (self.ended_at, self.failure) = (at, Some(Problem::JobFailed(code)));
+                self.ended_at = at;
+                self.failure = Some(Problem::JobFailed(code));
             }
             JobSignal::Log => {}
         }
@@ -79,7 +83,8 @@ impl JobReports {
         let before = *self;
         self.started_at = self.started_at.max(other.started_at);
         if other.ended_at > self.ended_at {
-            (self.ended_at, self.failure) = (other.ended_at, other.failure);
+            self.ended_at = other.ended_at;
+            self.failure = other.failure;
         }
         *self != before
     }
@@ -93,8 +98,8 @@ impl JobReports {
     }
 
     pub(crate) fn shifted(self, ms: i64) -> JobReports {
-        let [started_at, ended_at] =
-            [self.started_at, self.ended_at].map(|at| Some(shift(at?, ms)));
+        let started_at = self.started_at.map(|at| shift(at, ms));
+        let ended_at = self.ended_at.map(|at| shift(at, ms));
         JobReports { started_at, ended_at, ..self }
     }
 

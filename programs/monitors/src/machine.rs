@@ -109,9 +109,12 @@ impl Monitors {
     /// Takes in a job's ping. Returns false if no job has this secret.
     pub fn on_ping(&mut self, now: Timestamp, secret: &str, signal: JobSignal) -> bool {
         self.advance_clock(now);
-        let (check, mut key) = (Check::Job { secret_hash: hash_ping_secret(secret) }, None);
+        let check = Check::Job { secret_hash: hash_ping_secret(secret) };
+        let mut key = None;
         // Another member can copy the hash into a monitor of its own. It must not steal the pings.
-        for tracker in self.trackers.values_mut().filter(|it| it.definition.check == check) {
+        for tracker in
+            self.trackers.values_mut().filter(|tracker| tracker.definition.check == check)
+        {
             let key = key.get_or_insert_with(|| job_proof::derive_key(secret));
             tracker.lasting.job.forget_future(now);
             let mut reports = tracker.lasting.job.reports();
@@ -134,12 +137,17 @@ impl Monitors {
     /// Takes in what has become of an alert that a step has asked for.
     pub fn on_delivery(&mut self, now: Timestamp, ticket: u64, delivery: Delivery) {
         self.advance_clock(now);
-        let finish = |alerter: &mut Alerter| alerter.finish(now, ticket, delivery, &self.homes);
-        let parts = self.alerters.values_mut().find_map(finish).unwrap_or_default();
+        let parts = self
+            .alerters
+            .values_mut()
+            .find_map(|alerter| alerter.finish(now, ticket, delivery, &self.homes))
+            .unwrap_or_default();
         for AlertPart { id, alerted, was_unsure } in parts {
             let Some(tracker) = self.trackers.get_mut(&id) else { continue };
             let LastingState { told, untold, .. } = &mut tracker.lasting;
-            untold.take_if(|_| delivery != Delivery::Failed);
+            if delivery != Delivery::Failed {
+                *untold = None;
+            }
             if delivery == Delivery::Sent {
                 told.on_sent(now, self.homes.own_key, alerted);
                 tracker.unshared.get_or_insert_default().has_alert = true;
@@ -163,7 +171,8 @@ impl Monitors {
         secrets: &BTreeMap<MonitorId, Secrets>,
     ) -> MonitorEffects {
         self.advance_clock(now);
-        self.is_catalog_changed |= self.catalog.retain_members(|it| (node.name_of)(it).is_some());
+        self.is_catalog_changed |=
+            self.catalog.retain_members(|member| (node.name_of)(member).is_some());
         self.match_trackers_with_catalog(now);
         self.alerters.retain(|owner, _| (node.name_of)(owner).is_some());
         for (owner, recipient) in &node.recipients {
@@ -173,6 +182,7 @@ impl Monitors {
         // What we have told an owner goes out before the offer which says that we have finished.
         self.share_reports_and_alerts(secrets);
         self.update_offer(node);
+
         let mut work = Work::default();
         let Monitors { trackers, homes, scheduler, incidents, checkpoints, .. } = self;
         for tracker in trackers.values_mut() {
@@ -190,22 +200,27 @@ impl Monitors {
         if self.checkpoints.is_due(now, &self.trackers) {
             self.take_checkpoint();
         }
+
         let own_key = self.homes.own_key;
         let greeting = || {
-            let news = self.trackers.values().flat_map(|it| it.greeting(now, &own_key));
+            let news = self.trackers.values().flat_map(|tracker| tracker.greeting(now, &own_key));
             self.catalog.own_unsealed().chain(news).collect()
         };
         let uptime = |from| {
             let trackers = self.trackers.values();
-            trackers.map(|it| FrameItem::Uptime(it.id, it.uptime.sums_since(from))).collect()
+            trackers
+                .map(|tracker| FrameItem::Uptime(tracker.id, tracker.uptime.sums_since(from)))
+                .collect()
         };
         MonitorEffects { frames: self.homes.take_frames(now, greeting, uptime), work }
     }
 
     /// What the node needs to test its line, as of the last step.
     pub fn line_evidence(&self) -> LineEvidence {
-        let own = self.trackers.values().filter(|it| it.owner == self.homes.own_key);
-        let public = own.filter(|it| !it.definition.home && !it.is_paused() && !it.is_alarming());
+        let own = self.trackers.values().filter(|tracker| tracker.owner == self.homes.own_key);
+        let public = own.filter(|tracker| {
+            !tracker.definition.home && !tracker.is_paused() && !tracker.is_alarming()
+        });
         let hosts = public.filter_map(|tracker| tracker.definition.check.tcp_server());
         LineEvidence {
             doubt_at: self.homes.doubt_at,
@@ -231,7 +246,9 @@ impl Monitors {
 
     /// Whether there are monitors for which this board could probe or alert.
     pub fn needs_worker(&self) -> bool {
-        self.trackers.values().any(|it| it.owner == self.homes.own_key || !it.definition.home)
+        self.trackers
+            .values()
+            .any(|tracker| tracker.owner == self.homes.own_key || !tracker.definition.home)
     }
 
     /// The definition of the monitor with this id.
@@ -258,8 +275,10 @@ impl Monitors {
     /// What must survive a restart. While all targets are healthy, it changes every two hours. Save
     /// it before a step's alerts are sent.
     pub fn state_to_save(&self) -> SavedState {
-        let states =
-            self.trackers.values().map(|it| (it.id, it.definition.since, it.state_to_save()));
+        let states = self
+            .trackers
+            .values()
+            .map(|tracker| (tracker.id, tracker.definition.since, tracker.state_to_save()));
         SavedState {
             helpers: self.homes.helpers.clone(),
             monitors: states.filter(|(.., state)| *state != LastingState::default()).collect(),
@@ -271,7 +290,9 @@ impl Monitors {
 
     /// The hourly and daily sums of all monitors.
     pub fn history_to_save(&self) -> SavedHistory {
-        SavedHistory(self.trackers.values().map(|it| (it.id, it.uptime.clone())).collect())
+        SavedHistory(
+            self.trackers.values().map(|tracker| (tracker.id, tracker.uptime.clone())).collect(),
+        )
     }
 
     /// Takes in what an earlier run has saved. Call it once, after all records and before a step.
@@ -285,7 +306,8 @@ impl Monitors {
     ) {
         self.clock = now;
         self.match_trackers_with_catalog(now);
-        (self.homes.helpers, self.homes.started_at) = (state.helpers, now);
+        self.homes.helpers = state.helpers;
+        self.homes.started_at = now;
         self.homes.complete_until = state.checkpoint.at.min(now);
         for report in state.unwritten {
             self.incidents.insert(self.homes.own_key, &report, Durability::Written);
@@ -295,9 +317,9 @@ impl Monitors {
             let Some(tracker) = self.trackers.get_mut(&id) else { continue };
             tracker.lasting = lasting;
             // A file that has only its first part says neither when it was saved nor who has alarmed.
-            if state.checkpoint.at == Timestamp(0) {
-                let told = &mut tracker.lasting.told;
-                told.alarm_senders.extend(told.alerted.is_down.then_some(tracker.owner));
+            let told = &mut tracker.lasting.told;
+            if state.checkpoint.at == Timestamp(0) && told.alerted.is_down {
+                told.alarm_senders.extend([tracker.owner]);
             }
             if tracker.definition.since != since {
                 end_incident(tracker.definition.since, tracker, &self.homes, &mut self.incidents);
@@ -325,8 +347,9 @@ impl Monitors {
     }
 
     fn on_uptime(&mut self, from: PublicKey, id: &MonitorId, sums: &Uptime) {
-        let tracker = self.trackers.get_mut(id);
-        if let Some(tracker) = tracker.filter(|it| it.is_in_team(&from, &self.homes)) {
+        if let Some(tracker) = self.trackers.get_mut(id)
+            && tracker.is_in_team(&from, &self.homes)
+        {
             let is_no_other = self.homes.member_count == 2;
             tracker.uptime.raise_to(&tracker.reported_uptime.confirm(from, sums, is_no_other));
         }
@@ -337,7 +360,9 @@ impl Monitors {
         let before = std::mem::replace(&mut self.clock, now);
         let Some(step_ms) = clock_step::detect(before, now) else {
             if now.0 / 1_000 > before.0 / 1_000 {
-                self.trackers.values_mut().for_each(|it| it.uptime.add_time(before, now, it.state));
+                for tracker in self.trackers.values_mut() {
+                    tracker.uptime.add_time(before, now, tracker.state);
+                }
             }
             return;
         };
@@ -348,7 +373,7 @@ impl Monitors {
         for tracker in self.trackers.values_mut() {
             tracker.on_clock_step(step_ms);
             // If the target is still down, that becomes an incident with a date by the new clock.
-            if tracker.lasting.incident.as_ref().is_some_and(|it| it.since > now) {
+            if tracker.lasting.incident.as_ref().is_some_and(|incident| incident.since > now) {
                 end_incident(before, tracker, &self.homes, &mut self.incidents);
                 tracker.lasting.incident = None;
             }
@@ -357,14 +382,18 @@ impl Monitors {
 
     /// Puts the definitions in force that records have brought. A step does this too.
     pub fn match_trackers_with_catalog(&mut self, now: Timestamp) {
-        if !std::mem::take(&mut self.is_catalog_changed) {
+        if !self.is_catalog_changed {
             return;
         }
-        let (mut before, mut has_new) = (std::mem::take(&mut self.trackers), false);
+        self.is_catalog_changed = false;
+
+        let mut before = std::mem::take(&mut self.trackers);
+        let mut has_new = false;
         for (id, (owner, definition)) in self.catalog.definitions() {
             let is_same =
-                before.get(&id).is_some_and(|it| it.definition.shares_results_with(definition));
-            let tracker = match is_same.then(|| before.remove(&id)).flatten() {
+                before.get(&id).is_some_and(|old| old.definition.shares_results_with(definition));
+            let continued = if is_same { before.remove(&id) } else { None };
+            let tracker = match continued {
                 Some(old) if old.definition == *definition => old,
                 Some(old) => {
                     Tracker { definition: definition.clone(), calendar: Calendar::default(), ..old }
@@ -401,16 +430,20 @@ impl Monitors {
             }
         }
         for trackers in by_host.into_values() {
-            let count = trackers.iter().map(|it| it.owner).collect::<BTreeSet<_>>().len();
-            trackers.into_iter().for_each(|it| it.host_owner_count = count as u64);
+            let count = trackers.iter().map(|tracker| tracker.owner).collect::<BTreeSet<_>>().len();
+            for tracker in trackers {
+                tracker.host_owner_count = count as u64;
+            }
         }
     }
 
     fn share_reports_and_alerts(&mut self, secrets: &BTreeMap<MonitorId, Secrets>) {
         let own_key = self.homes.own_key;
         for tracker in self.trackers.values_mut() {
-            let secret = secrets.get(&tracker.id).and_then(|it| it.ping.as_ref());
-            if let Some(secret) = secret.filter(|_| tracker.lasting.job.key.is_none()) {
+            let secret = secrets.get(&tracker.id).and_then(|secrets| secrets.ping.as_ref());
+            if let Some(secret) = secret
+                && tracker.lasting.job.key.is_none()
+            {
                 tracker.lasting.job.key = Some(job_proof::derive_key(secret).public());
                 tracker.unshared.get_or_insert_default();
             }
@@ -422,42 +455,52 @@ impl Monitors {
     }
 
     fn update_offer(&mut self, node: &Surroundings<'_>) {
-        let watchers = node.recipients.get(&self.homes.own_key).map_or(&[][..], |it| &it.watchers);
-        let owners = |test: fn(&Alerter) -> bool| {
-            let matching = self.alerters.iter().filter(|(_, alerter)| test(alerter));
-            matching.map(|(owner, _)| *owner).take(RECIPIENTS_MAX).collect()
-        };
+        let watchers = node
+            .recipients
+            .get(&self.homes.own_key)
+            .map_or(&[][..], |recipient| &recipient.watchers);
         let offer = Offer {
             probes_own: node.has_worker,
             probes_for_others: node.has_worker
                 && node.probes_for_others
                 && !self.catalog.has_overflowed,
             helpers: self.homes.choose_helpers(watchers),
-            can_alert: owners(Alerter::can_send),
-            is_alerting: owners(Alerter::is_sending),
+            can_alert: self.owners_whose_alerter(Alerter::can_send),
+            is_alerting: self.owners_whose_alerter(Alerter::is_sending),
         };
         self.homes.set_own_offer(offer);
     }
 
+    fn owners_whose_alerter(&self, test: fn(&Alerter) -> bool) -> Vec<PublicKey> {
+        let matching = self.alerters.iter().filter(|(_, alerter)| test(alerter));
+        matching.map(|(owner, _)| *owner).take(RECIPIENTS_MAX).collect()
+    }
+
+    /// Whether probes or a wait that is about to end may soon bring news about a monitor.
+    fn expects_news(&self, now: Timestamp, tracker: &Tracker) -> bool {
+        self.scheduler.is_probing(&tracker.id)
+            || tracker.is_awaiting_confirmation(now)
+            || tracker.patience_end().is_some_and(|end| end.0.abs_diff(now.0) < GATHER_MS_MAX)
+    }
+
     fn review_alerts(&mut self, now: Timestamp, node: &Surroundings<'_>, work: &mut Work) {
         for owner in node.recipients.keys() {
-            let trackers = || self.trackers.values().filter(|it| it.owner == *owner);
-            let is_busy = |it: &Tracker| {
-                self.scheduler.is_probing(&it.id)
-                    || it.is_awaiting_confirmation(now)
-                    || it.patience_end().is_some_and(|end| end.0.abs_diff(now.0) < GATHER_MS_MAX)
-            };
+            let mut trackers = self.trackers.values().filter(|tracker| tracker.owner == *owner);
             let news = OwnerNews {
                 owner: *owner,
-                announcements: trackers().filter_map(|it| Announcement::due(now, it)).collect(),
-                may_grow: trackers().any(is_busy),
+                announcements: trackers
+                    .clone()
+                    .filter_map(|tracker| Announcement::due(now, tracker))
+                    .collect(),
+                may_grow: trackers.any(|tracker| self.expects_news(now, tracker)),
             };
             let alerter = self.alerters.entry(*owner).or_default();
             let Some(alert) = alerter.review(now, news, &mut self.homes, node) else { continue };
             work.alerts.push(alert);
             // If the power fails now, we will not know whether the alert has arrived.
             for part in alerter.parts_in_flight() {
-                if let Some(told) = self.trackers.get_mut(&part.id).map(|it| &mut it.lasting.told) {
+                if let Some(tracker) = self.trackers.get_mut(&part.id) {
+                    let told = &mut tracker.lasting.told;
                     told.is_unsure = told.differs_from(part.alerted.is_down);
                 }
             }

@@ -33,10 +33,12 @@ impl Tracker {
 
     /// The job's key and reports and what the owner has been told, as far as there is any of that.
     pub(crate) fn lasting_news(&self, own_key: &PublicKey) -> impl Iterator<Item = FrameItem> {
-        let (job, unshared) = (&self.lasting.job, self.unshared.unwrap_or_default());
-        let proof = job.proof.filter(|_| job.has_reports_to_share());
+        let job = &self.lasting.job;
+        let unshared = self.unshared.unwrap_or_default();
+        let key = if self.owner == *own_key { job.key } else { None };
+        let proof = if job.has_reports_to_share() { job.proof } else { None };
         let news = [
-            job.key.filter(|_| self.owner == *own_key).map(MonitorNews::JobKey),
+            key.map(MonitorNews::JobKey),
             proof.map(|proof| MonitorNews::Pinged { proof, is_fresh: unshared.has_ping }),
             job.has_reports_to_share().then(|| MonitorNews::Job(job.reports())),
             self.lasting.told.claim(own_key, unshared.has_alert).map(MonitorNews::Told),
@@ -100,12 +102,14 @@ impl Tracker {
         };
         // With a false count of alarms, a watcher could hold back the all-clears of a whole day.
         if from != self.owner {
-            let (known, claimed) = (self.lasting.told.alerted, &mut claim.alerted);
+            let known = self.lasting.told.alerted;
+            let claimed = &mut claim.alerted;
             let is_new_alarm = claimed.is_down && !known.is_down;
             let most = known.alarms_that_day.saturating_add(is_new_alarm.into());
             claimed.alarms_that_day = claimed.alarms_that_day.min(most);
         }
-        let (told, claimed) = (&mut self.lasting.told, &claim.alerted);
+        let told = &mut self.lasting.told;
+        let claimed = &claim.alerted;
         let is_adopted = is_believed && told.adopt(now, claim);
         if claim.has_sent_alarm {
             told.add_sender(from, claimed);
@@ -114,19 +118,20 @@ impl Tracker {
         let is_early_all_clear = told.alerted.is_down && !claimed.is_down;
         told.is_unsure |=
             is_early_all_clear && claimed.at > told.alerted.at && self.state == MonitorState::Up;
-        if is_adopted {
-            alerter.into_iter().for_each(Alerter::on_sent_by_other);
+        if is_adopted && let Some(alerter) = alerter {
+            alerter.on_sent_by_other();
         }
         is_adopted
     }
 
     /// Whether the job is overdue, and only a restart or a clock step keeps us from saying so.
     fn is_giving_job_more_time(&self, now: Timestamp) -> bool {
-        let good_until = || self.lasting.job.good_until(&self.definition, &self.calendar);
-        let overdue_ms = || now.since(good_until().unwrap_or_default().max(self.first_deadline()));
-        self.definition.is_job()
-            && self.state == MonitorState::Unknown
-            && overdue_ms() >= JOB_VERDICT_MS_MAX
+        if !self.definition.is_job() || self.state != MonitorState::Unknown {
+            return false;
+        }
+        let good_until = self.lasting.job.good_until(&self.definition, &self.calendar);
+        let overdue_ms = now.since(good_until.unwrap_or_default().max(self.first_deadline()));
+        overdue_ms >= JOB_VERDICT_MS_MAX
     }
 
     fn first_deadline(&self) -> Timestamp {
@@ -136,10 +141,11 @@ impl Tracker {
 
     /// Reports need a proof, unless they come from the owner or no proof is possible.
     fn takes_unsigned_reports(&self, from: &PublicKey, homes: &Homes) -> bool {
-        let is_key_coming = match self.owner == homes.own_key {
+        let is_key_coming = if self.owner == homes.own_key {
             // We derive the key in the monitor's first step, unless the secret is lost.
-            true => !self.calendar.is_loaded,
-            false => homes.has_offered(&self.owner),
+            !self.calendar.is_loaded
+        } else {
+            homes.has_offered(&self.owner)
         };
         *from == self.owner || self.lasting.job.key.is_none() && !is_key_coming
     }
@@ -151,11 +157,15 @@ impl Tracker {
         proof: JobProof,
         is_fresh: bool,
     ) -> bool {
-        let (job, at) = (&mut self.lasting.job, proof.reports.latest_at());
+        let job = &self.lasting.job;
+        let at = proof.reports.latest_at();
         let is_fresh = is_fresh && from == proof.witness;
         let is_new = at <= now.plus(AHEAD_MS) && job.is_new_proof(&proof);
         let is_worth_checking = (is_new || is_fresh) && !self.forgers.contains(&from);
-        let Some(key) = job.key.filter(|_| is_worth_checking) else { return false };
+        if !is_worth_checking {
+            return false;
+        }
+        let Some(key) = job.key else { return false };
         if !proof.is_signed_by(&key, &self.id) {
             self.forgers.push(from);
             return false;
@@ -172,9 +182,14 @@ impl Tracker {
     /// Takes in a job's reports. Returns whether any of them was new.
     pub(crate) fn merge_reports(&mut self, now: Timestamp, reports: JobReports) -> bool {
         let before = self.lasting.job.reports();
-        let is_changed =
-            reports.latest_at() <= now.plus(AHEAD_MS) && self.lasting.job.merge(reports);
-        if let Some(at) = reports.ended_at.filter(|it| is_changed && Some(*it) > before.ended_at) {
+        if reports.latest_at() > now.plus(AHEAD_MS) {
+            return false;
+        }
+        let is_changed = self.lasting.job.merge(reports);
+        if is_changed
+            && let Some(at) = reports.ended_at
+            && Some(at) > before.ended_at
+        {
             let run_ms = if before.is_running() { at.since(before.latest_at()) } else { 0 };
             let run_ms = u32::try_from(run_ms).unwrap_or(u32::MAX);
             self.uptime.add_result(now, at.min(now), reports.failure.is_none().then_some(run_ms));

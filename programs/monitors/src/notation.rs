@@ -21,11 +21,12 @@ const WEEKDAYS: [&str; 7] =
 /// A name without the marks and odd spaces that come with pasting, since nobody could type them
 /// again. Joiners stay: Persian, the scripts of India and emoji need them.
 pub fn clean_name(typed: &str) -> String {
-    let is_mark = |it: char| {
-        (is_invisible(it) || is_active(it) && !it.is_control())
-            && !matches!(it, '\u{200c}' | '\u{200d}')
-    };
-    typed.replace(char::is_whitespace, " ").replace(is_mark, "").trim().to_owned()
+    typed.replace(char::is_whitespace, " ").replace(is_stray_mark, "").trim().to_owned()
+}
+
+fn is_stray_mark(character: char) -> bool {
+    let is_joiner = matches!(character, '\u{200c}' | '\u{200d}');
+    !is_joiner && (is_invisible(character) || is_active(character) && !character.is_control())
 }
 
 /// Parses a time such as `90s`, `1h30m` or `2 weeks`.
@@ -45,7 +46,7 @@ pub fn parse_seconds(text: &str) -> Result<u32, String> {
 
 /// Parses how often a job runs.
 pub fn parse_job_period(text: &str) -> Result<u32, String> {
-    let count = text.trim().strip_suffix('M').and_then(|it| it.trim().parse::<u8>().ok());
+    let count = text.trim().strip_suffix('M').and_then(|number| number.trim().parse::<u8>().ok());
     if let Some(count @ 1..=12) = count {
         return Err(format!("{count}M can be minutes or months: write {count}min or {count}month"));
     }
@@ -74,44 +75,45 @@ pub(crate) fn longest_period(seconds: u32) -> u32 {
 /// Formats a time in the largest unit in which it is exact.
 pub(crate) fn format_seconds(seconds: u32) -> String {
     let mut units = [(DAY, 'd'), (3600, 'h'), (60, 'm')].into_iter();
-    let (length, unit) =
-        units.find(|it| seconds > 0 && seconds.is_multiple_of(it.0)).unwrap_or((1, 's'));
+    let (length, unit) = units
+        .find(|(length, _)| seconds > 0 && seconds.is_multiple_of(*length))
+        .unwrap_or((1, 's'));
     format!("{}{unit}", seconds / length)
 }
 
 /// Formats ranges of HTTP statuses, such as `200-299,401`.
 pub fn format_statuses(statuses: &[(u16, u16)]) -> String {
-    let range = |(low, high): &(u16, u16)| match low == high {
-        true => low.to_string(),
-        false => format!("{low}-{high}"),
-    };
-    statuses.iter().map(range).collect::<Vec<_>>().join(",")
+    let ranges = statuses
+        .iter()
+        .map(|(low, high)| if low == high { low.to_string() } else { format!("{low}-{high}") });
+    ranges.collect::<Vec<_>>().join(",")
 }
 
 impl JsonValue {
     /// Parses `PATH=VALUE`. The path is `a.b[0]`, also after `$` or Gatus's `[BODY]`, or a JSON
     /// pointer. Other comparisons are refused: as a literal text they would be down for ever.
     pub(crate) fn parse(text: &str) -> Result<JsonValue, RequestError> {
-        let invalid = || {
-            RequestError::new(
-                "the JSON value is not a path and the value that it must equal",
-                format!(
-                    "write it as status=UP or disks[0].ok=true, with up to {KEYWORD_BYTES_MAX} \
-                     bytes on each side"
-                ),
-            )
-        };
-        let (path, value) = text.split_once('=').ok_or_else(invalid)?;
+        let (path, value) = text.split_once('=').ok_or_else(invalid_json_value)?;
         let value = value.strip_prefix('=').unwrap_or(value).trim();
-        let pointer = parse_json_path(path.trim()).ok_or_else(invalid)?;
+        let pointer = parse_json_path(path.trim()).ok_or_else(invalid_json_value)?;
         let equals = unquote(value).to_owned();
         let is_function = value.starts_with("pat(") || value.starts_with("any(");
         let is_long = pointer.len().max(equals.len()) > KEYWORD_BYTES_MAX;
         if value.is_empty() || is_function || is_long || text.contains(is_active) {
-            return Err(invalid());
+            return Err(invalid_json_value());
         }
         Ok(JsonValue { pointer, equals })
     }
+}
+
+fn invalid_json_value() -> RequestError {
+    RequestError::new(
+        "the JSON value is not a path and the value that it must equal",
+        format!(
+            "write it as status=UP or disks[0].ok=true, with up to {KEYWORD_BYTES_MAX} bytes on \
+             each side"
+        ),
+    )
 }
 
 impl fmt::Display for JsonValue {
@@ -120,7 +122,9 @@ impl fmt::Display for JsonValue {
         let dotted = pointer.strip_prefix('/').unwrap_or("$").replace('/', ".");
         let is_same = parse_json_path(&dotted).as_ref() == Some(pointer);
         let is_word = !equals.is_empty()
-            && equals.chars().all(|it| it.is_alphanumeric() || ".-_".contains(it));
+            && equals
+                .chars()
+                .all(|character| character.is_alphanumeric() || ".-_".contains(character));
         let quote = if is_word { "" } else { "'" };
         write!(f, "{}={quote}{equals}{quote}", if is_same { &dotted } else { pointer })
     }
@@ -135,7 +139,7 @@ fn parse_json_path(path: &str) -> Option<String> {
     }
     let after_root = path.strip_prefix("[BODY]").or(path.strip_prefix('$'));
     let mut rest =
-        after_root.filter(|it| it.is_empty() || it.starts_with(['.', '['])).unwrap_or(path);
+        after_root.filter(|rest| rest.is_empty() || rest.starts_with(['.', '['])).unwrap_or(path);
     let mut pointer = String::new();
     while !rest.is_empty() {
         rest = rest.strip_prefix('.').unwrap_or(rest);
@@ -156,8 +160,10 @@ fn parse_json_path(path: &str) -> Option<String> {
 }
 
 fn unquote(text: &str) -> &str {
-    let inside = |quote| text.strip_prefix(quote)?.strip_suffix(quote);
-    inside('"').or(inside('\'')).unwrap_or(text)
+    ['"', '\'']
+        .into_iter()
+        .find_map(|quote| text.strip_prefix(quote)?.strip_suffix(quote))
+        .unwrap_or(text)
 }
 
 impl MaintenanceWindow {
@@ -166,7 +172,7 @@ impl MaintenanceWindow {
     pub(crate) fn parse(text: &str) -> Option<MaintenanceWindow> {
         let text = join_words(text).replace(['–', '—'], "-");
         if let Some((start, length)) = text.split_once(" for ") {
-            let cron = parse_weekly_start(start).map_or(start.to_owned(), |it| it.0);
+            let cron = parse_weekly_start(start).map_or(start.to_owned(), |(cron, _)| cron);
             return Some(MaintenanceWindow { cron, seconds: parse_seconds(length).ok()? });
         }
         let (start, end) = text.rsplit_once('-')?;
@@ -180,13 +186,9 @@ impl MaintenanceWindow {
             return None;
         };
         let from = parse_clock(&format!("{hour}:{minute:0>2}"))?;
-        let clock = |at: u32| format!("{:02}:{:02}", at / 3600, at / 60 % 60);
+        let to = (from + self.seconds % DAY + DAY - 1) % DAY + 1;
         let days = if days == "*" { "daily" } else { days };
-        let text = format!(
-            "{days} {}-{}",
-            clock(from),
-            clock((from + self.seconds % DAY + DAY - 1) % DAY + 1)
-        );
+        let text = format!("{days} {}-{}", format_clock(from), format_clock(to));
         (MaintenanceWindow::parse(&text)? == *self).then_some(text)
     }
 }
@@ -208,27 +210,32 @@ pub(crate) fn join_words(text: &str) -> String {
 /// The cron line for `[DAYS] HH:MM`, and that time in seconds after midnight.
 fn parse_weekly_start(text: &str) -> Option<(String, u32)> {
     let (days, clock) = text.rsplit_once(' ').unwrap_or(("daily", text));
-    let (days, at) = (days.to_lowercase(), parse_clock(clock).filter(|at| *at < DAY)?);
-    let shorten = |part: &str| {
-        let word = part.trim_end_matches([',', '-']);
-        let stem = word.trim().trim_end_matches('s');
-        let day =
-            WEEKDAYS.iter().find(|it| stem.len() > 1 && it.to_lowercase().starts_with(stem))?;
-        Some(format!("{}{}", &day[..3], &part[word.len()..]))
-    };
+    let days = days.to_lowercase();
+    let at = parse_clock(clock).filter(|at| *at < DAY)?;
     let days: String = match days.trim_start_matches("every ") {
         "daily" | "day" => "*".to_owned(),
-        days => days.split_inclusive([',', '-']).map(shorten).collect::<Option<_>>()?,
+        days => days.split_inclusive([',', '-']).map(shorten_weekday).collect::<Option<_>>()?,
     };
     let days = days.split(',').map(split_at_sunday).collect::<Vec<_>>().join(",");
     Some((format!("{} {} * * {days}", at / 60 % 60, at / 3600), at))
 }
 
+/// Turns `mondays,` into `Mon,`. The comma or dash after the day stays.
+fn shorten_weekday(part: &str) -> Option<String> {
+    let word = part.trim_end_matches([',', '-']);
+    let stem = word.trim().trim_end_matches('s');
+    let day = WEEKDAYS.iter().find(|day| stem.len() > 1 && day.to_lowercase().starts_with(stem))?;
+    Some(format!("{}{}", &day[..3], &part[word.len()..]))
+}
+
+fn weekday_number(day: &str) -> Option<usize> {
+    WEEKDAYS.iter().position(|weekday| weekday.starts_with(day))
+}
+
 /// Cron knows no range of days across the end of the week, such as `Fri-Mon`.
 fn split_at_sunday(days: &str) -> String {
-    let position = |day: &str| WEEKDAYS.iter().position(|it| it.starts_with(day));
     match days.split_once('-') {
-        Some((from, to)) if from != "Sun" && position(from) > position(to) => {
+        Some((from, to)) if from != "Sun" && weekday_number(from) > weekday_number(to) => {
             format!("{from}-Sun,Sun-{to}")
         }
         _ => days.to_owned(),
@@ -237,9 +244,18 @@ fn split_at_sunday(days: &str) -> String {
 
 /// The seconds after midnight of a time from `0:00` to `24:00`.
 fn parse_clock(text: &str) -> Option<u32> {
-    let (hour, minute) = text.trim().split_once(':').filter(|it| it.1.len() == 2)?;
-    let (hour, minute): (u8, u8) = (hour.parse().ok()?, minute.parse().ok()?);
-    Some(u32::from(hour) * 3600 + u32::from(minute) * 60).filter(|at| minute < 60 && *at <= DAY)
+    let (hour, minute) = text.trim().split_once(':')?;
+    if minute.len() != 2 {
+        return None;
+    }
+    let hour: u8 = hour.parse().ok()?;
+    let minute: u8 = minute.parse().ok()?;
+    let at = u32::from(hour) * 3600 + u32::from(minute) * 60;
+    (minute < 60 && at <= DAY).then_some(at)
+}
+
+fn format_clock(at: u32) -> String {
+    format!("{:02}:{:02}", at / 3600, at / 60 % 60)
 }
 
 #[cfg(test)]

@@ -28,13 +28,14 @@ impl Tracker {
         };
         let patience = &mut self.lasting.patience;
         if patience.is_down != is_down {
-            let since = self.lasting.incident.as_ref().map_or(now, |it| it.since);
+            let since = self.lasting.incident.as_ref().map_or(now, |incident| incident.since);
             *patience = Patience { is_down, since, is_waiting: true };
         }
         patience.since = patience.since.min(now);
         let Some(end) = self.patience_end().filter(|end| now >= *end) else { return };
         let results = self.findings.0.iter();
-        let mut witnesses = results.filter(|(_, it)| it.is_up() != is_down && it.at >= end);
+        let mut witnesses =
+            results.filter(|(_, heard)| heard.is_up() != is_down && heard.at >= end);
         // Of two homes, one that sees the target work is enough, as it is for the verdict.
         let needed = if self.probers.len() > 1 + usize::from(!is_down) { 2 } else { 1 };
         let has_lasted = self.definition.is_job()
@@ -47,12 +48,16 @@ impl Tracker {
 
     /// From when a result proves that the state has lasted. `None` if nothing waits for that.
     pub(crate) fn patience_end(&self) -> Option<Timestamp> {
-        let (patience, length_ms) = (self.lasting.patience, self.patience_ms());
-        let end = patience.is_waiting.then(|| patience.since.plus(length_ms))?;
-        let Some(incident) = self.lasting.incident.as_ref().filter(|_| !self.definition.is_job())
-        else {
+        let patience = self.lasting.patience;
+        if !patience.is_waiting {
+            return None;
+        }
+        let length_ms = self.patience_ms();
+        let end = patience.since.plus(length_ms);
+        if self.definition.is_job() {
             return Some(end);
-        };
+        }
+        let Some(incident) = &self.lasting.incident else { return Some(end) };
         // The target was down already while the first probe waited for it.
         let has_timed_out = matches!(incident.problem, Problem::Timeout | Problem::Stalled);
         let waited_ms = if has_timed_out { self.definition.timeout_ms() } else { 0 };
@@ -65,7 +70,7 @@ impl Tracker {
     }
 
     fn patience_ms(&self) -> u64 {
-        let (timing, to_ms) = (&self.definition.timing, |seconds| u64::from(seconds) * 1_000);
+        let timing = &self.definition.timing;
         if self.lasting.patience.is_down {
             let default_ms = if self.definition.is_job() { 0 } else { DEFAULT_DOWN_AFTER_MS };
             timing.down_after_seconds.map_or(default_ms, to_ms) + self.calendar.unknown_window_ms()
@@ -75,4 +80,8 @@ impl Tracker {
             timing.up_after_seconds.map_or(0, to_ms).max(least_ms)
         }
     }
+}
+
+fn to_ms(seconds: u32) -> u64 {
+    u64::from(seconds) * 1_000
 }

@@ -118,15 +118,22 @@ pub enum Problem {
 }
 
 /// Why a board cannot test a target. Add new cases at the end, as for [`Problem`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "snake_case")]
 pub enum Obstacle {
+    #[error("this home has no IPv6")]
     NoIpv6,
+    #[error("this home has no IPv4")]
     NoIpv4,
+    #[error("curl is not installed on this board")]
     NoCurl,
+    #[error("this board may not send pings (net.ipv4.ping_group_range)")]
     PingForbidden,
+    #[error("the target is in this home, and the monitor is somebody else's")]
     InOwnHome,
+    #[error("this board has lost the monitor's headers: set them again")]
     HeadersLost,
+    #[error("this board could not start the probe")]
     System,
 }
 
@@ -200,20 +207,6 @@ impl fmt::Display for Problem {
                 return write!(f, "its JSON is too long: only {size} MiB is read");
             }
             Problem::Stalled => "it begins to answer, but does not finish within the time limit",
-        })
-    }
-}
-
-impl fmt::Display for Obstacle {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Obstacle::NoIpv6 => "this home has no IPv6",
-            Obstacle::NoIpv4 => "this home has no IPv4",
-            Obstacle::NoCurl => "curl is not installed on this board",
-            Obstacle::PingForbidden => "this board may not send pings (net.ipv4.ping_group_range)",
-            Obstacle::InOwnHome => "the target is in this home, and the monitor is somebody else's",
-            Obstacle::HeadersLost => "this board has lost the monitor's headers: set them again",
-            Obstacle::System => "this board could not start the probe",
         })
     }
 }

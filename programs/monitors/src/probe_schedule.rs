@@ -15,7 +15,7 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::PublicKey;
 
 use crate::allowance::{HOST_INTERVAL_MS, HostAllowances};
-use crate::definition::{Check, MonitorId, Secrets};
+use crate::definition::{MonitorId, Secrets};
 use crate::homes::Homes;
 use crate::probe::{Obstacle, Outcome, Probe, RUNNING_PROBES_MAX, Scope};
 use crate::surroundings::Surroundings;
@@ -127,8 +127,10 @@ impl ProbeSchedule {
         let Some(counts) = counts else { return };
         self.running.remove(&tracker.id);
         if counts {
-            let incident = tracker.lasting.incident.as_ref();
-            let down_since = incident.filter(|_| !tracker.lasting.is_doubtful).map(|it| it.since);
+            let down_since = match &tracker.lasting.incident {
+                Some(incident) if !tracker.lasting.is_doubtful => Some(incident.since),
+                _ => None,
+            };
             let observation = Observation { started_at, outcome, is_lone_retry, down_since };
             // The others hear of it only now, and all should agree on the order of results.
             let at = if homes.is_online() { now } else { finished_at };
@@ -156,11 +158,12 @@ impl ProbeSchedule {
         if self.running.len() >= running_max || now.since(tracker.probed_at) < PROBE_GAP_MS {
             return None;
         }
-        let (share, host) =
-            ((tracker.owner, tracker.host_owner_count), tracker.definition.check.host()?);
+        let share = (tracker.owner, tracker.host_owner_count);
+        let host = tracker.definition.check.host()?;
         if !is_own && !self.hosts.spend(now, share, host, cause != ProbeCause::Routine) {
-            let turn = present_turn(now, tracker).1;
-            if tracker.passed.insert(homes.own_key, turn) != Some(turn) {
+            let (_, turn) = present_turn(now, tracker);
+            let last_passed = tracker.passed.insert(homes.own_key, turn);
+            if last_passed != Some(turn) {
                 homes.send(tracker.about(MonitorNews::Passed(turn)));
             }
             return None;
@@ -169,24 +172,38 @@ impl ProbeSchedule {
             let cost_ms = round_ms(tracker);
             tracker.checks.entry(home).or_default().spend(now.0, cost_ms);
         }
+
         // Tickets follow the clock, so that a late report from before a restart matches none.
         self.last_ticket = (self.last_ticket + 1).max(now.0.saturating_mul(1_000));
         tracker.probed_at = now;
-        let (definition, ticket) = (&tracker.definition, self.last_ticket);
-        let has_headers = matches!(definition.check, Check::Http { has_headers: true, .. });
-        let headers = secrets.filter(|_| has_headers).map_or(Vec::new(), |it| it.headers.clone());
+        let definition = &tracker.definition;
+        let ticket = self.last_ticket;
+        let has_headers = definition.check.has_headers();
+        let headers = match secrets {
+            Some(secrets) if has_headers => secrets.headers.clone(),
+            _ => Vec::new(),
+        };
         let finished = (has_headers && headers.is_empty())
             .then_some((Outcome::Unable(Obstacle::HeadersLost), now));
         let is_lone_retry = tracker.probers.len() == 1 && tracker.findings.latest(false).is_some();
         self.running
             .insert(tracker.id, RunningProbe { ticket, started_at: now, is_lone_retry, finished });
+        if finished.is_some() {
+            return None;
+        }
+
         let scope = match (is_own, definition.home) {
             (true, true) => Scope::Any,
             (true, false) => Scope::Public,
             (false, _) => Scope::Foreign { own_ips: node.own_ips.clone() },
         };
-        let (check, timeout_ms) = (definition.check.clone(), definition.timeout_ms());
-        finished.is_none().then_some(Probe { ticket, check, timeout_ms, headers, scope })
+        Some(Probe {
+            ticket,
+            check: definition.check.clone(),
+            timeout_ms: definition.timeout_ms(),
+            headers,
+            scope,
+        })
     }
 
     fn cause_to_probe(
@@ -196,7 +213,8 @@ impl ProbeSchedule {
         homes: &mut Homes,
     ) -> Option<ProbeCause> {
         let Tracker { findings, probers, probed_at, .. } = tracker;
-        let (own_key, is_down) = (homes.own_key, tracker.lasting.incident.is_some());
+        let own_key = homes.own_key;
+        let is_down = tracker.lasting.incident.is_some();
         // The spare home joins in roll calls, too: that is how it learns that it is needed.
         let has_turn = has_open_turn(now, tracker, homes);
         if tracker.is_awaiting_confirmation(now) {
@@ -205,8 +223,9 @@ impl ProbeSchedule {
         if !probers.contains(&own_key) {
             return None;
         }
+
         let own = findings.0.get(&own_key);
-        let answered_at = own.map(|it| it.observation.started_at).unwrap_or_default();
+        let answered_at = own.map(|heard| heard.observation.started_at).unwrap_or_default();
         let contradiction = findings.0.iter().find(|(home, heard)| {
             let asked_at = if **home == own_key { tracker.changed_at } else { heard.at };
             let checks = tracker.checks.get(home).copied().unwrap_or_default();
@@ -214,7 +233,8 @@ impl ProbeSchedule {
                 && asked_at > answered_at
                 && checks.used_ms(now.0) <= CHECK_BURST * round_ms(tracker)
         });
-        let has_failed = own.is_some_and(|it| !it.is_up() && now.since(it.at) >= LONE_RETRY_MS);
+        let has_failed =
+            own.is_some_and(|heard| !heard.is_up() && now.since(heard.at) >= LONE_RETRY_MS);
         let is_new = own.is_none() && tracker.age_ms(now) < FIRST_CHECK_MS;
         let may_share_fate =
             self.last_transition.get(&tracker.owner).is_some_and(|(at, went_down)| {
@@ -225,10 +245,12 @@ impl ProbeSchedule {
         let is_lone_retry = probers.len() == 1 && has_failed && !is_down;
         let is_patience_over = tracker
             .patience_end()
-            .is_some_and(|end| now >= end && own.is_none_or(|it| it.at < end));
-        let own_cause = (is_lone_retry || is_patience_over).then_some(own_key);
-        if let Some(home) = contradiction.map(|it| *it.0).or(own_cause) {
-            return Some(ProbeCause::Confirm(home));
+            .is_some_and(|end| now >= end && own.is_none_or(|heard| heard.at < end));
+        if let Some((home, _)) = contradiction {
+            return Some(ProbeCause::Confirm(*home));
+        }
+        if is_lone_retry || is_patience_over {
+            return Some(ProbeCause::Confirm(own_key));
         }
         (has_turn || is_new || may_share_fate).then_some(ProbeCause::Routine)
     }
@@ -248,20 +270,22 @@ fn round_ms(tracker: &Tracker) -> u64 {
 
 /// The number of a monitor's present turn, and its beginning.
 fn present_turn(now: Timestamp, tracker: &Tracker) -> (u64, Timestamp) {
-    let (owner, length_ms) = (tracker.owner, turn_ms(tracker));
+    let owner = tracker.owner;
+    let length_ms = turn_ms(tracker);
     let shifted = now.0 + u64::from(u16::from_be_bytes([owner.0[0], owner.0[1]])) * 1_000;
     (shifted / length_ms, Timestamp(now.0.saturating_sub(shifted % length_ms)))
 }
 
 /// Whether the present turn has no result yet, and has fallen to this board.
 fn has_open_turn(now: Timestamp, tracker: &Tracker, homes: &mut Homes) -> bool {
-    let ((number, turn), mut order) = (present_turn(now, tracker), tracker.probers.clone());
+    let (number, turn) = present_turn(now, tracker);
+    let mut order = tracker.probers.clone();
     let first = (number + u64::from(tracker.id.0[1])).checked_rem(order.len() as u64);
-    order.rotate_left(first.and_then(|it| usize::try_from(it).ok()).unwrap_or(0));
+    order.rotate_left(first.and_then(|first| usize::try_from(first).ok()).unwrap_or(0));
     order.retain(|home| tracker.passed.get(home) != Some(&turn));
     let position = order.iter().position(|home| *home == homes.own_key);
     // A home after us cannot take the turn, or a liar could claim all turns for itself.
-    order.truncate(position.map_or(order.len(), |it| it + 1));
+    order.truncate(position.map_or(order.len(), |position| position + 1));
     let mut results = order.iter().filter_map(|home| tracker.findings.0.get(home));
     if order.is_empty() || results.any(|heard| heard.observation.started_at >= turn) {
         return false;
@@ -270,5 +294,5 @@ fn has_open_turn(now: Timestamp, tracker: &Tracker, homes: &mut Homes) -> bool {
     if position != Some(0) && (SLOW_RESULT_MS..patience_ms).contains(&now.since(turn)) {
         homes.call_roll(now);
     }
-    position.is_some_and(|it| now.since(turn) >= it as u64 * patience_ms)
+    position.is_some_and(|position| now.since(turn) >= position as u64 * patience_ms)
 }

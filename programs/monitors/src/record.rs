@@ -43,21 +43,29 @@ pub struct IncidentReport {
 impl MonitorRecord {
     /// The text that is written into the chain.
     pub fn to_text(&self) -> String {
-        let to_json = |record: &MonitorRecord| serde_json::to_string(record).expect("plain data");
         match self {
-            MonitorRecord::Set(it) if it.has_newer_settings() && !it.paused => {
+            MonitorRecord::Set(definition)
+                if definition.has_newer_settings() && !definition.paused =>
+            {
                 let paused =
-                    to_json(&MonitorRecord::Set(Definition { paused: true, ..it.clone() }));
+                    MonitorRecord::Set(Definition { paused: true, ..definition.clone() }).to_json();
                 let open = paused.strip_suffix("}}").expect("an object in an object");
                 format!("{open},\"runs_from\":{SETTINGS_VERSION}}}}}")
             }
-            _ => to_json(self),
+            _ => self.to_json(),
         }
+    }
+
+    fn to_json(&self) -> String {
+        serde_json::to_string(self).expect("plain data")
     }
 
     /// Parses a record. Any member can write anything into the topic, and that is skipped.
     pub fn parse(text: &str) -> Option<MonitorRecord> {
-        match (text.len() <= CONTENT_MAX).then(|| serde_json::from_str(text).ok())?? {
+        if text.len() > CONTENT_MAX {
+            return None;
+        }
+        match serde_json::from_str(text).ok()? {
             MonitorRecord::Set(definition) if !definition.is_valid() => None,
             MonitorRecord::Set(definition) if definition.paused => {
                 let runs_from = text.parse::<Value>().ok()?["set"]["runs_from"].as_u64();

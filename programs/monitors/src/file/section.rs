@@ -1,6 +1,5 @@
 //! Reads the sections of a file of monitors, and remembers the line of each key.
 
-use std::fmt;
 use std::ops::RangeInclusive;
 
 use toml::de::{DeTable, DeValue};
@@ -16,7 +15,8 @@ const KEYS: &str = "name, target, job, cron, every, timeout, grace, keyword, abs
 const SECRET_CHARS: RangeInclusive<usize> = 16..=64;
 
 /// A mistake in a file, with the number of its line.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("line {}: {}", .0, .1.message)]
 pub struct LineError(pub usize, pub RequestError);
 
 /// One `[[monitor]]` of a file.
@@ -44,25 +44,30 @@ pub(super) struct Wanted {
 
 /// The sections of a file, given its text and the TOML that was parsed from it.
 pub fn read_sections<'a>(text: &str, file: &'a DeTable<'a>) -> Result<Vec<Section<'a>>, LineError> {
-    let line_ends: Vec<usize> = text.match_indices('\n').map(|it| it.0).collect();
+    let line_ends: Vec<usize> = text.match_indices('\n').map(|(offset, _)| offset).collect();
     let line_at = |offset: usize| line_ends.partition_point(|end| *end < offset) + 1;
-    let misplaced = |line| {
-        let action = "begin each monitor with a line [[monitor]], in double brackets";
-        LineError(line, RequestError::new("expected a monitor", action))
-    };
     let mut sections = Vec::new();
     for (key, list) in file {
-        let list = list.get_ref().as_array().filter(|_| key.get_ref() == "monitor");
-        for table in list.ok_or_else(|| misplaced(line_at(key.span().start)))? {
-            let mut section = Section { line: line_at(table.span().start), entries: Vec::new() };
-            for (key, value) in table.get_ref().as_table().ok_or_else(|| misplaced(section.line))? {
+        let tables = match list.get_ref().as_array() {
+            Some(tables) if key.get_ref() == "monitor" => tables,
+            _ => return Err(expected_monitor(line_at(key.span().start))),
+        };
+        for table in tables {
+            let line = line_at(table.span().start);
+            let mut section = Section { line, entries: Vec::new() };
+            for (key, value) in table.get_ref().as_table().ok_or_else(|| expected_monitor(line))? {
                 section.insert(key.get_ref(), line_at(key.span().start), value.get_ref())?;
             }
-            section.entries.sort_by_key(|it| KEYS.split(", ").position(|key| key == it.key));
+            section.entries.sort_by_key(|entry| KEYS.split(", ").position(|key| key == entry.key));
             sections.push(section);
         }
     }
-    if sections.is_empty() { Err(misplaced(1)) } else { Ok(sections) }
+    if sections.is_empty() { Err(expected_monitor(1)) } else { Ok(sections) }
+}
+
+fn expected_monitor(line: usize) -> LineError {
+    let action = "begin each monitor with a line [[monitor]], in double brackets";
+    LineError(line, RequestError::new("expected a monitor", action))
 }
 
 impl<'a> Section<'a> {
@@ -82,7 +87,7 @@ impl<'a> Section<'a> {
             name => name,
         };
         let error = match KEYS.split(", ").find(|key| *key == name) {
-            Some(key) if self.entries.iter().all(|it| it.key != key) => {
+            Some(key) if self.entries.iter().all(|entry| entry.key != key) => {
                 self.entries.push(Entry { key, line, value });
                 return Ok(());
             }
@@ -94,17 +99,19 @@ impl<'a> Section<'a> {
 
     /// The line of a key, or of the section if it lacks the key.
     pub(super) fn line_of(&self, key: &str) -> usize {
-        self.entries.iter().find(|it| it.key == key).map_or(self.line, |it| it.line)
+        self.entries.iter().find(|entry| entry.key == key).map_or(self.line, |entry| entry.line)
     }
 
     pub(super) fn keys(&self) -> impl DoubleEndedIterator<Item = &'static str> {
-        self.entries.iter().map(|it| it.key)
+        self.entries.iter().map(|entry| entry.key)
     }
 
     /// What the section asks for, as if it lacked the key `without`.
     pub(super) fn read(&self, without: Option<&str>) -> Result<Wanted, LineError> {
         let mut wanted = Wanted::default();
-        for Entry { key, line, value } in self.entries.iter().filter(|it| Some(it.key) != without) {
+        for Entry { key, line, value } in
+            self.entries.iter().filter(|entry| Some(entry.key) != without)
+        {
             wanted.set(key, value).map_err(|why| {
                 LineError(*line, RequestError::new(format!("{key}: {why}"), "correct the line"))
             })?;
@@ -116,49 +123,54 @@ impl<'a> Section<'a> {
 impl Wanted {
     fn set(&mut self, key: &str, value: &DeValue<'_>) -> Result<(), String> {
         let request = &mut self.request;
-        let text = || read_text(value);
-        let flag = || value.as_bool().ok_or("expected true or false, without quotes");
         match key {
-            "name" => request.name = clean_name(&text()?),
-            "target" => request.target = Some(text()?),
+            "name" => request.name = clean_name(&read_text(value)?),
+            "target" => request.target = Some(read_text(value)?),
             "job" => {
                 request.kind = Some(MonitorKind::Job);
-                request.every_seconds = Some(parse_job_period(&text()?)?);
+                request.every_seconds = Some(parse_job_period(&read_text(value)?)?);
             }
-            "cron" => request.cron = Some(text()?),
+            "cron" => request.cron = Some(read_text(value)?),
             "every" if request.kind.is_some() => return Err("the job has a period already".into()),
-            "every" => request.every_seconds = Some(parse_seconds(&text()?)?),
-            "timeout" => request.timeout_seconds = Some(parse_seconds(&text()?)?),
-            "grace" => request.grace_seconds = Some(parse_seconds(&text()?)?),
-            "keyword" => request.keyword = Some(text()?),
-            "absent" => request.absent = Some(text()?),
-            "json_value" => request.json_value = Some(text()?),
+            "every" => request.every_seconds = Some(parse_seconds(&read_text(value)?)?),
+            "timeout" => request.timeout_seconds = Some(parse_seconds(&read_text(value)?)?),
+            "grace" => request.grace_seconds = Some(parse_seconds(&read_text(value)?)?),
+            "keyword" => request.keyword = Some(read_text(value)?),
+            "absent" => request.absent = Some(read_text(value)?),
+            "json_value" => request.json_value = Some(read_text(value)?),
             "status" => request.status = Some(read_list(value)?.join(",")),
             "header" => match value.as_bool() {
                 Some(true) => self.needs_headers = true,
                 Some(false) => request.headers = Some(Vec::new()),
                 None => request.headers = Some(read_list(value)?),
             },
-            "insecure" => request.insecure = Some(flag()?),
+            "insecure" => request.insecure = Some(read_flag(value)?),
             "certificate_days" => {
                 request.certificate_days =
-                    Some(text()?.parse().or(Err("expected a number of days"))?);
+                    Some(read_text(value)?.parse().or(Err("expected a number of days"))?);
             }
-            "type" => request.record = Some(text()?),
-            "server" => request.server = Some(text()?),
-            "expect" => request.expect = Some(text()?),
-            "down_after" => request.down_after = Some(text()?),
-            "up_after" => request.up_after = Some(text()?),
-            "maintenance" => request.maintenance = Some(text()?),
-            "time_zone" => request.time_zone = Some(text()?),
-            "secret" => (request.new_secret, self.secret) = (Some(true), Some(read_secret(value)?)),
-            "home" => request.home = Some(flag()?),
-            "public" => request.public = Some(flag()?),
-            "paused" => self.is_paused = flag()?,
+            "type" => request.record = Some(read_text(value)?),
+            "server" => request.server = Some(read_text(value)?),
+            "expect" => request.expect = Some(read_text(value)?),
+            "down_after" => request.down_after = Some(read_text(value)?),
+            "up_after" => request.up_after = Some(read_text(value)?),
+            "maintenance" => request.maintenance = Some(read_text(value)?),
+            "time_zone" => request.time_zone = Some(read_text(value)?),
+            "secret" => {
+                self.secret = Some(read_secret(value)?);
+                request.new_secret = Some(true);
+            }
+            "home" => request.home = Some(read_flag(value)?),
+            "public" => request.public = Some(read_flag(value)?),
+            "paused" => self.is_paused = read_flag(value)?,
             _ => return Err("unknown key".into()),
         }
         Ok(())
     }
+}
+
+fn read_flag(value: &DeValue<'_>) -> Result<bool, &'static str> {
+    value.as_bool().ok_or("expected true or false, without quotes")
 }
 
 fn read_text(value: &DeValue<'_>) -> Result<String, String> {
@@ -177,23 +189,19 @@ fn read_text(value: &DeValue<'_>) -> Result<String, String> {
 
 fn read_list(value: &DeValue<'_>) -> Result<Vec<String>, String> {
     match value.as_array() {
-        Some(list) => list.iter().map(|it| read_text(it.get_ref())).collect(),
+        Some(list) => list.iter().map(|element| read_text(element.get_ref())).collect(),
         None => Ok(vec![read_text(value)?]),
     }
 }
 
 fn read_secret(value: &DeValue<'_>) -> Result<String, String> {
     let secret = read_text(value)?;
-    let is_plain = secret.chars().all(|it| it.is_ascii_alphanumeric() || "-_".contains(it));
+    let is_plain = secret
+        .chars()
+        .all(|character| character.is_ascii_alphanumeric() || "-_".contains(character));
     if is_plain && SECRET_CHARS.contains(&secret.len()) {
         return Ok(secret);
     }
     let (least, most) = SECRET_CHARS.into_inner();
     Err(format!("expected the end of the job's address: {least} to {most} letters, digits, - or _"))
-}
-
-impl fmt::Display for LineError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "line {}: {}", self.0, self.1.message)
-    }
 }
