@@ -42,16 +42,30 @@ pub(crate) struct Calendar {
     pub is_loaded: bool,
 }
 
+/// Why a line of a crontab is not valid.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum CronError {
+    #[error("@reboot names no time")]
+    Reboot,
+    #[error("it needs 5 fields, and has {0}")]
+    FieldCount(usize),
+    /// The parser's own words.
+    #[error("{0}")]
+    Syntax(String),
+    #[error("that day never comes")]
+    NeverRuns,
+}
+
 impl Schedule {
     /// Parses five fields, or a name such as `@daily`, with the meaning that Debian's cron gives it.
-    pub(crate) fn parse(line: &str, zone: TimeZone) -> Result<Schedule, String> {
+    pub(crate) fn parse(line: &str, zone: TimeZone) -> Result<Schedule, CronError> {
         let fields: Vec<&str> = line.split_whitespace().collect();
         // Either of the two days is enough for cron, unless one begins with a star, as `*/2` does.
         let needs_both_days = match fields[..] {
             [_, _, day, _, weekday] => day.starts_with('*') || weekday.starts_with('*'),
-            ["@reboot"] => return Err("@reboot names no time".to_owned()),
+            ["@reboot"] => return Err(CronError::Reboot),
             [name] if name.starts_with('@') => false,
-            _ => return Err(format!("it needs 5 fields, and has {}", fields.len())),
+            _ => return Err(CronError::FieldCount(fields.len())),
         };
         let parser = CronParser::builder()
             .seconds(Seconds::Disallowed)
@@ -59,10 +73,10 @@ impl Schedule {
             .sloppy_ranges(true)
             .fixed_time_rule(FixedTimeRule::NoWildcard);
         let cron = parser.build().parse(line).map_err(|error| {
-            error.to_string().trim_start_matches("Component error: ").to_owned()
+            CronError::Syntax(error.to_string().trim_start_matches("Component error: ").to_owned())
         })?;
         let schedule = Schedule { cron, zone, last_search: Cell::default() };
-        schedule.next_after(Timestamp(0)).ok_or("that day never comes")?;
+        schedule.next_after(Timestamp(0)).ok_or(CronError::NeverRuns)?;
         Ok(schedule)
     }
 

@@ -319,7 +319,7 @@ impl Monitors {
             // A file that has only its first part says neither when it was saved nor who has alarmed.
             let told = &mut tracker.lasting.told;
             if state.checkpoint.at == Timestamp(0) && told.alerted.is_down {
-                told.alarm_senders.extend([tracker.owner]);
+                told.alarm_senders.push(tracker.owner);
             }
             if tracker.definition.since != since {
                 end_incident(tracker.definition.since, tracker, &self.homes, &mut self.incidents);

@@ -148,7 +148,10 @@ impl MonitorRequest {
         let mut new = old.clone();
         match self.action {
             MonitorAction::Pause => new.paused = true,
-            MonitorAction::Resume if old.paused => (new.paused, new.since) = (false, context.now),
+            MonitorAction::Resume if old.paused => {
+                new.paused = false;
+                new.since = context.now;
+            }
             _ => {}
         }
         Ok((new, secrets.clone()))
@@ -165,7 +168,10 @@ impl MonitorRequest {
         context: &RequestContext,
     ) -> Result<(Definition, Secrets), RequestError> {
         let (old, old_secrets) = old.unzip();
-        let name = old.map_or_else(|| clean_name(&self.name), |old| old.name.clone());
+        let name = match old {
+            Some(old) => old.name.clone(),
+            None => clean_name(&self.name),
+        };
         if !is_name(&name) {
             return Err(RequestError::new(
                 if name.is_empty() {
@@ -179,6 +185,7 @@ impl MonitorRequest {
                 ),
             ));
         }
+
         let mut secrets = old_secrets.cloned().unwrap_or_default();
         let old_check = old.map(|old| &old.check);
         let (mut check, login) =
@@ -192,6 +199,7 @@ impl MonitorRequest {
             _ => self.probe_times(old.filter(|old| !old.is_job()))?,
         };
         let home = self.decide_home(&check, old)?;
+
         let mut new = Definition {
             name,
             check,
@@ -203,8 +211,9 @@ impl MonitorRequest {
             since: context.now,
             timing,
         };
-        if let Some((old, _)) =
-            old.zip(old_secrets).filter(|old| is_same_test(*old, (&new, &secrets)))
+        if let Some(old) = old
+            && let Some(old_secrets) = old_secrets
+            && is_same_test((old, old_secrets), (&new, &secrets))
         {
             new.since = old.since;
         }
@@ -252,7 +261,6 @@ impl MonitorRequest {
 
     /// Empty and false values ask for nothing, so a form may send them with any kind.
     fn refuse_unfit_settings(&self, kind: MonitorKind) -> Result<(), RequestError> {
-        let is_set = |text: &Option<String>| text.as_ref().is_some_and(|text| !text.is_empty());
         let web = (kind == MonitorKind::Http, "start the target with https:// or http://");
         let dns = (kind == MonitorKind::Dns, "start the target with dns://");
         let job = (kind == MonitorKind::Job, "make the monitor a job");
@@ -307,7 +315,10 @@ impl MonitorRequest {
         if let Some(text) = &self.absent {
             *absent = parse_text("the absent keyword", text)?;
         }
-        if keyword.as_ref().zip(absent.as_ref()).is_some_and(|(has, lacks)| has.contains(lacks)) {
+        if let Some(has) = keyword.as_deref()
+            && let Some(lacks) = absent.as_deref()
+            && has.contains(lacks)
+        {
             return Err(RequestError::new(
                 "no page can have this keyword and lack the absent one",
                 "change one of them",
@@ -325,6 +336,7 @@ impl MonitorRequest {
                 format!("give up to {CERTIFICATE_DAYS_MAX} days, or 0 for no warning"),
             ));
         }
+
         let headers = &mut secrets.headers;
         if let Some(lines) = &self.headers {
             *headers = lines.iter().map(|line| parse_header(line)).collect::<Result<_, _>>()?;
@@ -356,12 +368,14 @@ impl MonitorRequest {
             *record = parse_record_type(text)?;
         }
         if let Some(text) = &self.server {
-            *server = (!text.is_empty()).then(|| parse_server(text)).transpose()?;
+            *server = if text.is_empty() { None } else { Some(parse_server(text)?) };
         }
         if let Some(text) = &self.expect {
             *expect = parse_text("the expected answer", text.trim())?;
         }
-        *expect = expect.as_deref().map(|text| parse_answer(*record, text)).transpose()?;
+        if let Some(text) = expect {
+            *text = parse_answer(*record, text)?;
+        }
         Ok(())
     }
 
@@ -417,23 +431,22 @@ impl MonitorRequest {
         if kind_of(check) != MonitorKind::Job || self.every_seconds.is_some() {
             timing.cron = None;
         }
-        let find_zone = |name: &str| {
-            let action = "give one such as Europe/Berlin, America/New_York or UTC";
-            (context.find_zone)(&name.replace(' ', "_"))
-                .ok_or_else(|| RequestError::new("this board does not know the time zone", action))
-        };
         update(&mut timing.down_after_seconds, self.down_after.as_deref(), &parse_patience)?;
         update(&mut timing.up_after_seconds, self.up_after.as_deref(), &parse_patience)?;
         update(&mut timing.cron, self.cron.as_deref(), &|line| Ok(join_words(line)))?;
         update(&mut timing.maintenance, self.maintenance.as_deref(), &parse_window)?;
-        update(&mut timing.time_zone, self.time_zone.as_deref(), &find_zone)?;
+        update(&mut timing.time_zone, self.time_zone.as_deref(), &|name| {
+            parse_zone(name, context)
+        })?;
         if timing.cron.is_some() || timing.maintenance.is_some() {
             timing.time_zone.get_or_insert_with(|| context.own_zone.clone());
-        } else if timing.time_zone.take().is_some() && self.time_zone.is_some() {
+        } else if timing.time_zone.is_some() && self.time_zone.is_some() {
             return Err(RequestError::new(
                 "a time zone applies only to a cron line or a maintenance window",
                 "leave it out, or give one of them",
             ));
+        } else {
+            timing.time_zone = None;
         }
         Ok(timing)
     }
@@ -454,12 +467,19 @@ impl MonitorRequest {
 
 /// Whether the results of the `old` monitor say anything about the `new` one.
 pub(crate) fn is_same_test(old: (&Definition, &Secrets), new: (&Definition, &Secrets)) -> bool {
-    let schedule = |it: &Definition| {
-        let calendar = it.timing.cron.clone().zip(it.timing.time_zone.clone());
-        it.is_job().then_some((longest_period(it.every_seconds), calendar))
-    };
     (&old.0.check, old.0.home, old.1) == (&new.0.check, new.0.home, new.1)
-        && schedule(old.0) == schedule(new.0)
+        && job_schedule(old.0) == job_schedule(new.0)
+}
+
+/// A job's period, and its cron line with the time zone. `None` if the monitor is not a job.
+fn job_schedule(definition: &Definition) -> Option<(u32, Option<(&str, &str)>)> {
+    let timing = &definition.timing;
+    let calendar = timing.cron.as_deref().zip(timing.time_zone.as_deref());
+    definition.is_job().then_some((longest_period(definition.every_seconds), calendar))
+}
+
+fn is_set(text: &Option<String>) -> bool {
+    text.as_ref().is_some_and(|text| !text.is_empty())
 }
 
 /// How late a job with this period may be, unless its owner chooses.
@@ -472,7 +492,8 @@ pub(crate) fn is_login_header(line: &str) -> bool {
 }
 
 pub(crate) fn is_same_origin(one: &str, other: &str) -> bool {
-    matches!((Url::parse(one), Url::parse(other)), (Ok(one), Ok(other)) if one.origin() == other.origin())
+    let (Ok(one), Ok(other)) = (Url::parse(one), Url::parse(other)) else { return false };
+    one.origin() == other.origin()
 }
 
 /// Keeps a setting if no text is given for it, and removes it if the text is empty.
@@ -482,7 +503,7 @@ fn update<T>(
     parse: &dyn Fn(&str) -> Result<T, RequestError>,
 ) -> Result<(), RequestError> {
     if let Some(text) = text.map(str::trim) {
-        *setting = (!text.is_empty()).then(|| parse(text)).transpose()?;
+        *setting = if text.is_empty() { None } else { Some(parse(text)?) };
     }
     Ok(())
 }
@@ -519,9 +540,10 @@ fn retarget(
                     has_headers: false,
                 });
             if let Check::Http { url, has_headers, .. } = &mut check {
-                match is_same_origin(url, new_url.as_str()) {
-                    true => secrets.headers = old_headers,
-                    false => *has_headers = false,
+                if is_same_origin(url, new_url.as_str()) {
+                    secrets.headers = old_headers;
+                } else {
+                    *has_headers = false;
                 }
                 *url = new_url.into();
             }
@@ -534,7 +556,8 @@ fn retarget(
                 Some(Check::Dns { record, server, expect, .. }) => (record, server, expect),
                 _ => (RecordType::A, None, None),
             };
-            let (record, server) = (record.unwrap_or(old_record), server.or(old_server));
+            let record = record.unwrap_or(old_record);
+            let server = server.or(old_server);
             (Check::Dns { name, record, server, expect }, None)
         }
     }
@@ -545,19 +568,30 @@ fn require_range(
     seconds: u32,
     range: RangeInclusive<u32>,
 ) -> Result<u32, RequestError> {
-    let show = |seconds: u32| match seconds {
+    if range.contains(&seconds) {
+        return Ok(seconds);
+    }
+    let least = describe_limit(*range.start());
+    let most = describe_limit(*range.end());
+    Err(RequestError::new(
+        format!("{what} is too {}", if seconds < *range.start() { "short" } else { "long" }),
+        format!("give a time from {least} to {most}"),
+    ))
+}
+
+fn describe_limit(seconds: u32) -> String {
+    match seconds {
         1 => "1 second".to_owned(),
         ..86_400 => format!("{seconds} seconds"),
         86_400 => "1 day".to_owned(),
         _ => format!("{} days", seconds / 86_400),
-    };
-    if range.contains(&seconds) {
-        return Ok(seconds);
     }
-    Err(RequestError::new(
-        format!("{what} is too {}", if seconds < *range.start() { "short" } else { "long" }),
-        format!("give a time from {} to {}", show(*range.start()), show(*range.end())),
-    ))
+}
+
+fn parse_zone(name: &str, context: &RequestContext) -> Result<String, RequestError> {
+    let action = "give one such as Europe/Berlin, America/New_York or UTC";
+    (context.find_zone)(&name.replace(' ', "_"))
+        .ok_or_else(|| RequestError::new("this board does not know the time zone", action))
 }
 
 fn parse_patience(text: &str) -> Result<u32, RequestError> {
@@ -567,7 +601,8 @@ fn parse_patience(text: &str) -> Result<u32, RequestError> {
 }
 
 fn parse_cron(line: &str) -> Result<Schedule, RequestError> {
-    Schedule::parse(&join_words(line), TimeZone::UTC).map_err(|why| {
+    Schedule::parse(&join_words(line), TimeZone::UTC).map_err(|error| {
+        let why = error.to_string();
         RequestError::new(
             format!("the cron line is not valid: {}", plain(why.trim_end_matches('.'))),
             "give minute, hour, day, month and weekday without the command, such as 30 2 * * *",
@@ -581,7 +616,7 @@ fn estimate_period(line: &str) -> Result<u32, RequestError> {
     let runs = std::iter::successors(Some(SAMPLES_FROM), |at| schedule.next_after(*at));
     let runs: Vec<Timestamp> = runs.skip(1).take(SAMPLED_RUNS).collect();
     let longest = runs.windows(2).map(|pair| pair[1].since(pair[0]) / 1_000).max();
-    let seconds = longest.and_then(|it| u32::try_from(it).ok()).unwrap_or(u32::MAX);
+    let seconds = longest.and_then(|seconds| u32::try_from(seconds).ok()).unwrap_or(u32::MAX);
     Ok(seconds.min(*JOB_EVERY_SECONDS.end()))
 }
 
@@ -590,7 +625,8 @@ fn parse_window(text: &str) -> Result<MaintenanceWindow, RequestError> {
     let window = MaintenanceWindow::parse(text)
         .ok_or_else(|| RequestError::new("the maintenance window is not valid", action))?;
     require_range("the maintenance window", window.seconds, MAINTENANCE_SECONDS)?;
-    let (starts, length_ms) = (parse_cron(&window.cron)?, u64::from(window.seconds) * 1_000);
+    let starts = parse_cron(&window.cron)?;
+    let length_ms = u64::from(window.seconds) * 1_000;
     // Steps of a day and a minute meet every minute of the day, and every day of the year.
     let mut samples = (0..24 * 60).map(|step| SAMPLES_FROM.plus(step * (DAY_MS + 60_000)));
     if samples.all(|at| starts.next_after(at).is_some_and(|next| next.since(at) <= length_ms)) {
@@ -613,13 +649,7 @@ fn parse_statuses(text: &str) -> Result<Vec<(u16, u16)>, RequestError> {
     if text.trim().is_empty() {
         return Ok(vec![DEFAULT_STATUSES]);
     }
-    let status = |text: String| text.trim().parse().ok().filter(|it| (100..=599).contains(it));
-    let range = |text: &str| {
-        let (low, high) = text.split_once('-').unwrap_or((text, text));
-        let (low, high) = (status(low.replace("xx", "00"))?, status(high.replace("xx", "99"))?);
-        (low <= high).then_some((low, high))
-    };
-    let ranges: Option<Vec<_>> = text.to_lowercase().split(',').map(range).collect();
+    let ranges: Option<Vec<_>> = text.to_lowercase().split(',').map(parse_status_range).collect();
     ranges.filter(|ranges| ranges.len() <= STATUS_RANGES_MAX).ok_or_else(|| {
         RequestError::new(
             "the list of HTTP statuses is not valid",
@@ -628,10 +658,27 @@ fn parse_statuses(text: &str) -> Result<Vec<(u16, u16)>, RequestError> {
     })
 }
 
+/// Parses `401`, `200-299` or `2xx`.
+fn parse_status_range(text: &str) -> Option<(u16, u16)> {
+    let (low, high) = text.split_once('-').unwrap_or((text, text));
+    let low = parse_status(&low.replace("xx", "00"))?;
+    let high = parse_status(&high.replace("xx", "99"))?;
+    (low <= high).then_some((low, high))
+}
+
+fn parse_status(text: &str) -> Option<u16> {
+    text.trim().parse().ok().filter(|status| (100..=599).contains(status))
+}
+
+/// Whether the name of a header may have this character.
+fn is_token(character: char) -> bool {
+    character.is_ascii_alphanumeric() || "!#$%&'*+-.^_`|~".contains(character)
+}
+
 fn parse_header(line: &str) -> Result<String, RequestError> {
-    let is_token = |it: char| it.is_ascii_alphanumeric() || "!#$%&'*+-.^_`|~".contains(it);
     let (name, value) = line.split_once(':').unwrap_or_default();
-    let (name, value) = (name.trim(), value.trim());
+    let name = name.trim();
+    let value = value.trim();
     if name.is_empty()
         || !name.chars().all(is_token)
         || value.is_empty()
@@ -661,7 +708,8 @@ fn parse_answer(record: RecordType, text: &str) -> Result<String, RequestError> 
             let parts = preference.parse::<u16>().ok().zip(parse_host(host.trim()));
             (parts.map(|(preference, host)| format!("{preference} {host}")), "a host name")
         }
-        _ => (parse_host(text).filter(|_| ip.is_none()), "a host name"),
+        _ if ip.is_some() => (None, "a host name"),
+        _ => (parse_host(text), "a host name"),
     };
     answer.ok_or_else(|| {
         RequestError::new(

@@ -66,10 +66,11 @@ impl SavedState {
     pub fn decode(bytes: &[u8]) -> Option<SavedState> {
         let ((helpers, monitors, unwritten), rest): (OldSavedState, _) =
             postcard::take_from_bytes(bytes).ok()?;
-        codec::decode_start(rest).ok().or_else(|| {
-            let monitors = monitors.into_iter().map(|(id, since, it)| (id, since, it.into()));
-            Some(SavedState { helpers, monitors: monitors.collect(), unwritten, ..Self::default() })
-        })
+        if let Ok(state) = codec::decode_start(rest) {
+            return Some(state);
+        }
+        let monitors = monitors.into_iter().map(|(id, since, lasting)| (id, since, lasting.into()));
+        Some(SavedState { helpers, monitors: monitors.collect(), unwritten, ..Self::default() })
     }
 }
 
@@ -85,7 +86,9 @@ impl SavedHistory {
         let (mut all, rest): (Vec<(MonitorId, Uptime)>, _) =
             postcard::take_from_bytes(bytes).ok()?;
         let probes: Vec<RecentProbes> = codec::decode_start(rest).unwrap_or_default();
-        all.iter_mut().zip(probes).for_each(|((_, uptime), probes)| uptime.recent_probes = probes);
+        for ((_, uptime), probes) in all.iter_mut().zip(probes) {
+            uptime.recent_probes = probes;
+        }
         Some(SavedHistory(all))
     }
 }

@@ -114,7 +114,9 @@ impl ParsedTarget {
             Some(_) => return Err(bad_target("monitors do not know the target's protocol")),
             None => wanted.unwrap_or_else(|| guess_kind(rest, previous)),
         };
-        if let Some(wanted) = wanted.filter(|wanted| *wanted != kind) {
+        if let Some(wanted) = wanted
+            && wanted != kind
+        {
             return Err(RequestError::new(
                 format!("the target is {}, but the kind is {}", kind.noun(), wanted.noun()),
                 "choose the other kind, or leave out the target's start, up to ://",
@@ -152,7 +154,10 @@ impl ParsedTarget {
 
 /// Whether a host in its normal form can only be in a home's own network.
 pub(crate) fn is_at_home(host: &str) -> bool {
-    host.parse().map_or_else(|_| is_home_name(host), |ip| !is_public(ip))
+    match host.parse() {
+        Ok(ip) => !is_public(ip),
+        Err(_) => is_home_name(host),
+    }
 }
 
 /// Reads `HOST` or `HOST:PORT`. An IPv6 address needs brackets only before a port.
@@ -203,7 +208,7 @@ pub fn port_only_note(typed: &str) -> Option<&'static str> {
 
 /// The port of one of [`TCP_SERVICES`], which is empty if the protocol has no usual one.
 fn usual_port(scheme: &str) -> Option<&'static str> {
-    TCP_SERVICES.split(' ').find_map(|it| it.strip_prefix(scheme)?.strip_prefix(':'))
+    TCP_SERVICES.split(' ').find_map(|service| service.strip_prefix(scheme)?.strip_prefix(':'))
 }
 
 /// The host and port in a connection string such as `user:password@host:5432/database`.
@@ -218,15 +223,16 @@ fn parse_dns_query(text: &str) -> Result<ParsedTarget, RequestError> {
     let (path, record) = text.split_once("?type=").unzip();
     let path = path.unwrap_or(&text).trim_matches('/');
     let (server, name) = path.split_once('/').unzip();
-    let name = parse_host(name.unwrap_or(path)).filter(|it| it.parse::<IpAddr>().is_err());
+    let name = parse_host(name.unwrap_or(path)).filter(|name| name.parse::<IpAddr>().is_err());
     let name = name.ok_or_else(|| {
         RequestError::new(
             "the target of a DNS query is the name to look up",
             "give one such as dns://example.org, or dns://192.168.1.2/example.org to ask that server",
         )
     })?;
-    let (record, server) = (record.map(parse_record_type), server.map(parse_server));
-    Ok(ParsedTarget::Dns { name, record: record.transpose()?, server: server.transpose()? })
+    let record = record.map(parse_record_type).transpose()?;
+    let server = server.map(parse_server).transpose()?;
+    Ok(ParsedTarget::Dns { name, record, server })
 }
 
 /// Splits what follows `://` into the login, the host with its port, and the rest.
@@ -247,12 +253,21 @@ fn bad_target(message: &str) -> RequestError {
     RequestError::new(message, EXAMPLES)
 }
 
+fn invalid_address() -> RequestError {
+    bad_target("the target is not a valid address")
+}
+
+fn is_quote(character: char) -> bool {
+    "\"'`<>“”„‘’«»".contains(character)
+}
+
 /// Removes what mails, chats and word processors put around an address, or into it.
 fn unwrap_pasted(text: &str) -> String {
-    let is_quote = |it| "\"'`<>“”„‘’«»".contains(it);
     let text = text.replace(is_invisible, "");
     let mut text = text.trim();
-    while let Some(inner) = text.strip_prefix(is_quote).and_then(|it| it.strip_suffix(is_quote)) {
+    while let Some(rest) = text.strip_prefix(is_quote)
+        && let Some(inner) = rest.strip_suffix(is_quote)
+    {
         text = inner.trim();
     }
     text.to_owned()
@@ -280,7 +295,6 @@ fn guess_kind(text: &str, previous: Option<MonitorKind>) -> MonitorKind {
 }
 
 fn parse_url(scheme: Option<&str>, rest: &str) -> Result<ParsedTarget, RequestError> {
-    let invalid = || bad_target("the target is not a valid address");
     let (login, address, path) = split_authority(rest);
     if scheme.is_none()
         && !login.is_empty()
@@ -294,21 +308,25 @@ fn parse_url(scheme: Option<&str>, rest: &str) -> Result<ParsedTarget, RequestEr
         let is_device = host.parse::<IpAddr>().is_ok() || host.contains('.') && is_at_home(&host);
         is_device || port.is_none() && login.is_empty()
     });
-    let before_values =
-        path.split_once('=').filter(|it| it.0.starts_with('/') && it.0.contains('?'));
-    if !is_surely_host && before_values.map_or(path, |it| it.0).replace("/@", "").contains('@') {
+    let before_values = match path.split_once('=') {
+        Some((start, _)) if start.starts_with('/') && start.contains('?') => start,
+        _ => path,
+    };
+    if !is_surely_host && before_values.replace("/@", "").contains('@') {
         return Err(unclear_password());
     }
-    let (host, port) = parse_host_port(address).ok_or_else(invalid)?;
+
+    let (host, port) = parse_host_port(address).ok_or_else(invalid_address)?;
     if scheme.is_none() && matches!(host.as_str(), "http" | "https") {
-        return Err(invalid());
+        return Err(invalid_address());
     }
     // Like a browser, expect no TLS on a port that is not known for it.
     let scheme =
         scheme.unwrap_or(if matches!(port, None | Some(443 | 8443)) { "https" } else { "http" });
     let host = if host.parse::<Ipv6Addr>().is_ok() { format!("[{host}]") } else { host };
     let port = port.map(|port| format!(":{port}")).unwrap_or_default();
-    let mut url = Url::parse(&format!("{scheme}://{host}{port}{path}")).map_err(|_| invalid())?;
+    let mut url =
+        Url::parse(&format!("{scheme}://{host}{port}{path}")).map_err(|_| invalid_address())?;
     url.set_fragment(None);
     if url.as_str().len() > URL_BYTES_MAX {
         return Err(RequestError::new(
@@ -332,8 +350,9 @@ fn encode_base64(bytes: &[u8]) -> String {
     const DIGITS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let mut text = String::new();
     for chunk in bytes.chunks(3) {
-        let byte = |index| chunk.get(index).copied().map_or(0, usize::from);
-        let bits = (byte(0) << 16) | (byte(1) << 8) | byte(2);
+        let [first, second, third] =
+            [0_usize, 1, 2].map(|index| chunk.get(index).copied().map_or(0, usize::from));
+        let bits = (first << 16) | (second << 8) | third;
         for index in 0..4 {
             let digit = char::from(DIGITS[(bits >> (18 - 6 * index)) & 63]);
             text.push(if index <= chunk.len() { digit } else { '=' });

@@ -76,13 +76,15 @@ impl Told {
             if !claim.is_fresh {
                 return false;
             }
-            (self.false_date, claimed.at) = (claimed.at, now);
+            self.false_date = claimed.at;
+            claimed.at = now;
         }
-        let (is_later, differs) =
-            (claimed.at > self.alerted.at, claimed.is_down != self.alerted.is_down);
+        let is_later = claimed.at > self.alerted.at;
+        let differs = claimed.is_down != self.alerted.is_down;
         if is_later {
-            self.is_order_unknown |= claimed.at == self.false_date;
-            let may_be_earlier = std::mem::take(&mut self.is_order_unknown) && !claim.is_fresh;
+            let is_order_unknown = self.is_order_unknown || claimed.at == self.false_date;
+            let may_be_earlier = is_order_unknown && !claim.is_fresh;
+            self.is_order_unknown = false;
             self.is_unsure = may_be_earlier && (differs || self.is_unsure);
             self.replace(claimed);
         } else if claim.is_fresh {

@@ -202,16 +202,21 @@ impl Tracker {
     /// Whether a recent result contradicts the state, and some home has yet to probe after it.
     pub(crate) fn is_awaiting_confirmation(&self, now: Timestamp) -> bool {
         let Some(at) = self.findings.latest(self.lasting.incident.is_some()) else { return false };
-        let is_awaited = |home| self.findings.0.get(home).is_none_or(|heard| heard.at < at);
         now.since(at) < CONFIRMATION_MS_MAX
-            && (self.probers.len() == 1 || self.probers.iter().any(is_awaited))
+            && (self.probers.len() == 1
+                || self
+                    .probers
+                    .iter()
+                    .any(|home| self.findings.0.get(home).is_none_or(|heard| heard.at < at)))
     }
 
     /// Forgets or corrects all that depends on the clock having run steadily.
     pub(crate) fn on_clock_step(&mut self, ms: i64) {
         self.heard.clear();
         self.checks.clear();
-        (self.changed_at, self.probed_at, self.paused_at) = Default::default();
+        self.changed_at = Timestamp(0);
+        self.probed_at = Timestamp(0);
+        self.paused_at = Timestamp(0);
         self.unconfirmed_since = self.unconfirmed_since.map(|at| shift(at, ms));
         let LastingState { told, patience, job, .. } = &mut self.lasting;
         if patience.is_waiting {
@@ -234,10 +239,10 @@ impl Tracker {
         at: Timestamp,
     ) {
         let before = self.heard.get(&home);
-        if before.is_some_and(|it| it.observation.started_at == observation.started_at) {
+        if before.is_some_and(|heard| heard.observation.started_at == observation.started_at) {
             return;
         }
-        let mut last_up_at = before.map(|it| it.last_up_at).unwrap_or_default();
+        let mut last_up_at = before.map(|heard| heard.last_up_at).unwrap_or_default();
         match observation.outcome {
             Outcome::Up { time_ms, .. } => {
                 last_up_at = at;
@@ -272,12 +277,15 @@ impl Tracker {
         self.lasting.told.forget_future(now);
         self.lasting.job.forget_future(now);
         self.review_calendar(now, node);
-        let transition = match self.definition.is_job() {
-            _ if self.is_paused() => self.review_pause(now),
-            true => self.review_job(now, homes),
-            false => self.review_probes(now, homes),
+        let transition = if self.is_paused() {
+            self.review_pause(now)
+        } else if self.definition.is_job() {
+            self.review_job(now, homes)
+        } else {
+            self.review_probes(now, homes)
         };
-        let is_wanted = node.recipients.get(&self.owner).is_some_and(|it| now >= it.muted_until);
+        let is_wanted =
+            node.recipients.get(&self.owner).is_some_and(|recipient| now >= recipient.muted_until);
         if let Some(transition) = &transition {
             self.apply_transition(now, transition, homes, is_wanted);
         }
@@ -299,11 +307,14 @@ impl Tracker {
         if counts_days && definition.timing.time_zone.is_none() {
             self.calendar.zone = Some((node.zone_of)(&self.owner));
         }
-        self.maintenance_until = self.calendar.window_end(now).filter(|_| !definition.paused);
+        let window_end = self.calendar.window_end(now);
+        self.maintenance_until = if definition.paused { None } else { window_end };
     }
 
     fn review_pause(&mut self, now: Timestamp) -> Option<Transition> {
-        (self.heard, self.probers, self.findings) = Default::default();
+        self.heard.clear();
+        self.probers.clear();
+        self.findings = Findings::default();
         self.paused_at = now;
         Some(Transition { incident: self.lasting.incident.clone()?, ended_at: Some(now) })
     }
@@ -330,13 +341,18 @@ impl Tracker {
     }
 
     fn present_state(&self, now: Timestamp, homes: &Homes) -> MonitorState {
+        if self.is_paused() {
+            return MonitorState::Paused;
+        }
         let is_up = self.lasting.incident.is_none();
-        let is_known = match self.definition.is_job() {
-            _ if self.is_paused() => return MonitorState::Paused,
-            true => !is_up || self.is_job_well(now),
-            // A clock step or a change can end the incident. The recovery still waits for the others.
-            false if is_up && self.lasting.patience.is_down && !homes.has_caught_up(now) => false,
-            false => self.findings.latest(is_up).is_some(),
+        let is_known = if self.definition.is_job() {
+            !is_up || self.is_job_well(now)
+        } else if is_up && self.lasting.patience.is_down && !homes.has_caught_up(now) {
+            // A clock step or a change can end the incident. The recovery still waits for the
+            // others.
+            false
+        } else {
+            self.findings.latest(is_up).is_some()
         };
         match (is_known, is_up) {
             (true, true) => MonitorState::Up,
@@ -346,7 +362,8 @@ impl Tracker {
     }
 
     fn review_probes(&mut self, now: Timestamp, homes: &Homes) -> Option<Transition> {
-        let (owner, helpers) = (self.owner, homes.helpers_of(&self.owner));
+        let owner = self.owner;
+        let helpers = homes.helpers_of(&owner);
         self.heard.retain(|home, _| *home == owner || helpers.contains(home));
         self.checks.retain(|home, _| *home == owner || helpers.contains(home));
         self.passed.retain(|home, _| helpers.contains(home));
@@ -376,21 +393,20 @@ impl Tracker {
         if !homes.has_say() && !self.definition.home {
             return Vec::new();
         }
-        let helpers = match self.definition.is_owner_only() {
-            true => &[],
-            false => homes.helpers_of(&self.owner),
-        };
+        let helpers =
+            if self.definition.is_owner_only() { &[] } else { homes.helpers_of(&self.owner) };
         let first = usize::from(self.id.0[0]) % helpers.len().max(1);
-        let can_probe = |home: &PublicKey| {
-            let is_unable = self.heard.get(home).is_some_and(|heard| {
-                matches!(heard.observation.outcome, Outcome::Unable(_))
-                    && now.since(heard.at) < self.definition.every_ms().min(UNABLE_MS_MAX)
-            });
-            let offer = homes.offer_of(home).filter(|_| !is_unable);
-            offer.is_some_and(|it| it.probes_for_others || it.probes_own && *home == self.owner)
-        };
         let team = [&self.owner].into_iter().chain(&helpers[first..]).chain(&helpers[..first]);
-        team.copied().filter(can_probe).take(PROBERS_MAX).collect()
+        team.copied().filter(|home| self.can_probe(now, home, homes)).take(PROBERS_MAX).collect()
+    }
+
+    fn can_probe(&self, now: Timestamp, home: &PublicKey, homes: &Homes) -> bool {
+        let Some(offer) = homes.offer_of(home) else { return false };
+        let is_unable = self.heard.get(home).is_some_and(|heard| {
+            matches!(heard.observation.outcome, Outcome::Unable(_))
+                && now.since(heard.at) < self.definition.every_ms().min(UNABLE_MS_MAX)
+        });
+        !is_unable && (offer.probes_for_others || offer.probes_own && *home == self.owner)
     }
 
     /// Whether the job's last run has succeeded in time. The next may have started already.
@@ -404,20 +420,16 @@ impl Tracker {
     fn review_job(&mut self, now: Timestamp, homes: &mut Homes) -> Option<Transition> {
         let reports = self.lasting.job.reports();
         if let Some(incident) = &self.lasting.incident {
-            let ended_at = reports.ended_at.filter(|_| self.is_job_well(now))?;
+            let ended_at = reports.ended_at?;
+            if !self.is_job_well(now) {
+                return None;
+            }
             let ended_at = Some(ended_at.max(incident.since));
             return Some(Transition { incident: incident.clone(), ended_at });
         }
         let (deadline, problem) = self.lasting.job.deadline(&self.definition, &self.calendar);
-        // The job may have reported to another board, which we would not hear over a dead line.
-        let mut would_have_heard = || match homes.is_cut_off() {
-            true => {
-                homes.check_failure(now, Timestamp(now.0.saturating_sub(RECONNECT_MS)), deadline)
-            }
-            false => homes.check_line(now, now, deadline),
-        };
         let is_overdue =
-            now >= deadline && would_have_heard() == Some(true) && homes.has_caught_up(now);
+            now >= deadline && would_have_heard(now, deadline, homes) && homes.has_caught_up(now);
         if !is_overdue && reports.failure.is_none() {
             return None;
         }
@@ -426,4 +438,15 @@ impl Tracker {
         let incident = OpenIncident { since, problem, seen_from: vec![homes.own_key] };
         Some(Transition { incident, ended_at: None })
     }
+}
+
+/// Whether we would have heard of a job's report by its deadline. The job may have reported to
+/// another board, which we would not hear over a dead line. This may start a test of the line.
+fn would_have_heard(now: Timestamp, deadline: Timestamp, homes: &mut Homes) -> bool {
+    let has_line_worked = if homes.is_cut_off() {
+        homes.check_failure(now, Timestamp(now.0.saturating_sub(RECONNECT_MS)), deadline)
+    } else {
+        homes.check_line(now, now, deadline)
+    };
+    has_line_worked == Some(true)
 }

@@ -77,18 +77,22 @@ impl Findings {
         home_count: usize,
         timeout_ms: u64,
     ) -> Option<OpenIncident> {
-        let is_confirmed = |(home, one): &(&PublicKey, &Heard)| match home_count {
-            1 => one.observation.is_lone_retry,
-            _ => self.failures().any(|it| it.0 != *home && one.agrees_with(it.1, timeout_ms)),
-        };
-        let confirmed: Vec<_> = self.failures().filter(is_confirmed).collect();
+        let confirmed: Vec<_> = self
+            .failures()
+            .filter(|(home, one)| match home_count {
+                1 => one.observation.is_lone_retry,
+                _ => self.failures().any(|(other_home, other)| {
+                    other_home != *home && one.agrees_with(other, timeout_ms)
+                }),
+            })
+            .collect();
         let first = confirmed.iter().map(|(_, heard)| heard).min_by_key(|heard| heard.at)?;
         // The first probe may have met the target while it was dying, and have seen something else.
         let last = confirmed.iter().map(|(_, heard)| heard).max_by_key(|heard| heard.at)?;
         let known = confirmed.iter().filter_map(|(_, heard)| heard.observation.down_since).max();
         let last_up_at = confirmed.iter().map(|(_, heard)| heard.last_up_at).max()?;
         Some(OpenIncident {
-            since: known.filter(|it| (last_up_at..first.at).contains(it)).unwrap_or(first.at),
+            since: known.filter(|since| (last_up_at..first.at).contains(since)).unwrap_or(first.at),
             problem: last.problem()?,
             seen_from: confirmed.iter().map(|(home, _)| **home).collect(),
         })

@@ -45,14 +45,14 @@ impl MonitorsView<'_> {
     /// The ids of all monitors with their owners: ours first, and then by member and name.
     pub fn ids(&self) -> Vec<(MonitorId, PublicKey)> {
         let mut all: Vec<&Tracker> = self.trackers.values().collect();
-        all.sort_by_cached_key(|it| {
+        all.sort_by_cached_key(|tracker| {
             (
-                it.owner != self.homes.own_key,
-                self.name(&it.owner),
-                it.definition.name.to_lowercase(),
+                tracker.owner != self.homes.own_key,
+                self.name(&tracker.owner),
+                tracker.definition.name.to_lowercase(),
             )
         });
-        all.into_iter().map(|it| (it.id, it.owner)).collect()
+        all.into_iter().map(|tracker| (tracker.id, tracker.owner)).collect()
     }
 
     /// The document of one monitor, without its secret ping path.
@@ -61,6 +61,15 @@ impl MonitorsView<'_> {
         let Tracker { definition, lasting, uptime, .. } = tracker;
         let is_waiting_job =
             definition.is_job() && !definition.paused && lasting.job.reports().failure.is_none();
+        let times = if depth == HistoryDepth::None || definition.is_job() {
+            Vec::new()
+        } else {
+            uptime
+                .recent_probes
+                .iter()
+                .filter_map(|(at, time_ms)| Some((*at, (*time_ms)?)))
+                .collect()
+        };
         Some(MonitorDocument {
             summary: self.summarise(tracker, depth),
             own: tracker.owner == self.homes.own_key,
@@ -88,23 +97,20 @@ impl MonitorsView<'_> {
             last_report: lasting.job.reports().ended_at,
             deadline: is_waiting_job.then(|| tracker.deadline()),
             ping_path: None,
-            times: uptime
-                .recent_probes
-                .iter()
-                .filter_map(|(at, time_ms)| Some((*at, (*time_ms)?)))
-                .filter(|_| depth != HistoryDepth::None && !definition.is_job())
-                .collect(),
+            times,
         })
     }
 
     fn summarise(&self, tracker: &Tracker, depth: HistoryDepth) -> MonitorSummary {
-        let incident =
-            tracker.lasting.incident.as_ref().filter(|_| tracker.state == MonitorState::Down);
+        let down_since = match &tracker.lasting.incident {
+            Some(incident) if tracker.state == MonitorState::Down => Some(incident.since),
+            _ => None,
+        };
         let mut summary = MonitorSummary {
             name: tracker.definition.name.clone(),
             member: self.name(&tracker.owner),
             state: tracker.state,
-            down_since: incident.map(|it| it.since),
+            down_since,
             hours: Vec::new(),
             days: Vec::new(),
             incidents: Vec::new(),
@@ -131,39 +137,42 @@ impl MonitorsView<'_> {
 
     /// The homes that probe the target, and those that have tried and cannot.
     fn describe_homes(&self, tracker: &Tracker) -> Vec<HomeDocument> {
-        let describe = |home: &PublicKey| {
-            let unable = tracker.heard.get(home).filter(|it| !it.is_up() && it.problem().is_none());
-            let heard = tracker.findings.0.get(home).or(unable);
-            let (state, time_ms, reason) = match heard.map(|it| it.observation.outcome) {
-                Some(Outcome::Up { time_ms, .. }) => (MonitorState::Up, Some(time_ms), None),
-                Some(Outcome::Down(why)) => (MonitorState::Down, None, Some(why.to_string())),
-                Some(Outcome::Unable(why)) => {
-                    (MonitorState::Unknown, None, Some(explain(why, &tracker.definition.check)))
-                }
-                None if tracker.probers.contains(home) => {
-                    (MonitorState::Unknown, None, Some("it has not had its turn yet".to_owned()))
-                }
-                None => return None,
-            };
-            Some(HomeDocument {
-                member: self.name(home),
-                state,
-                at: heard.map(|it| it.at),
-                time_ms,
-                reason,
-            })
-        };
+        let helpers = self.homes.helpers_of(&tracker.owner);
         let mut helpers: Vec<_> =
-            self.homes.helpers_of(&tracker.owner).iter().filter_map(describe).collect();
+            helpers.iter().filter_map(|home| self.describe_home(tracker, home)).collect();
         helpers.sort_by(|one, other| one.member.cmp(&other.member));
-        describe(&tracker.owner).into_iter().chain(helpers).collect()
+        self.describe_home(tracker, &tracker.owner).into_iter().chain(helpers).collect()
+    }
+
+    fn describe_home(&self, tracker: &Tracker, home: &PublicKey) -> Option<HomeDocument> {
+        let unable =
+            tracker.heard.get(home).filter(|heard| !heard.is_up() && heard.problem().is_none());
+        let heard = tracker.findings.0.get(home).or(unable);
+        let (state, time_ms, reason) = match heard.map(|heard| heard.observation.outcome) {
+            Some(Outcome::Up { time_ms, .. }) => (MonitorState::Up, Some(time_ms), None),
+            Some(Outcome::Down(why)) => (MonitorState::Down, None, Some(why.to_string())),
+            Some(Outcome::Unable(why)) => {
+                (MonitorState::Unknown, None, Some(explain(why, &tracker.definition.check)))
+            }
+            None if tracker.probers.contains(home) => {
+                (MonitorState::Unknown, None, Some("it has not had its turn yet".to_owned()))
+            }
+            None => return None,
+        };
+        Some(HomeDocument {
+            member: self.name(home),
+            state,
+            at: heard.map(|heard| heard.at),
+            time_ms,
+            reason,
+        })
     }
 
     fn why_unknown(&self, tracker: &Tracker) -> String {
         let Tracker { definition, owner, .. } = tracker;
         // The owner's own obstacle comes first, since that is the one which the owner can remove.
         let mut heard = tracker.heard.get(owner).into_iter().chain(tracker.heard.values());
-        let obstacle = heard.find_map(|it| match it.observation.outcome {
+        let obstacle = heard.find_map(|heard| match heard.observation.outcome {
             Outcome::Unable(obstacle) => Some(obstacle),
             Outcome::Up { .. } | Outcome::Down(_) => None,
         });
@@ -194,17 +203,19 @@ impl MonitorsView<'_> {
     fn is_checking(&self, tracker: &Tracker) -> bool {
         let Tracker { definition, probers, findings, .. } = tracker;
         let age_ms = tracker.age_ms(self.now);
-        let hoped_for = match definition.is_owner_only() {
-            true => 1,
-            false => PROBERS_MAX.min(1 + self.homes.connected_count()),
+        let hoped_for = if definition.is_owner_only() {
+            1
+        } else {
+            PROBERS_MAX.min(1 + self.homes.connected_count())
         };
-        let is_awaited =
-            |home| !findings.0.contains_key(home) && !tracker.passed.contains_key(home);
+        let awaits_result = probers
+            .iter()
+            .any(|home| !findings.0.contains_key(home) && !tracker.passed.contains_key(home));
         // A record that had to wait is no longer young when the probers are first chosen.
         let awaits_first_step = !tracker.calendar.is_loaded;
         let is_open = awaits_first_step
             || probers.len() < hoped_for && age_ms < WAIT_FOR_HELPERS_MS
-            || probers.iter().any(is_awaited)
+            || awaits_result
             || !probers.is_empty() && tracker.state == MonitorState::Unknown;
         is_open && age_ms < FIRST_CHECK_MS && !definition.is_job() && !tracker.is_paused()
     }
@@ -216,9 +227,10 @@ impl MonitorsView<'_> {
 
 /// A board without mDNS reports [`Obstacle::System`], since older members could not read a new case.
 fn explain(obstacle: Obstacle, check: &Check) -> String {
-    let is_local =
-        |host: String| host.to_ascii_lowercase().trim_end_matches('.').ends_with(".local");
-    if obstacle == Obstacle::System && check.host().is_some_and(is_local) {
+    let is_local = check
+        .host()
+        .is_some_and(|host| host.to_ascii_lowercase().trim_end_matches('.').ends_with(".local"));
+    if obstacle == Obstacle::System && is_local {
         "this board cannot look up names in .local: use the device's IP address".to_owned()
     } else {
         obstacle.to_string()
@@ -227,8 +239,10 @@ fn explain(obstacle: Obstacle, check: &Check) -> String {
 
 /// Whether less than a day is known of a monitor, and nothing from before yesterday.
 fn is_first_day(days: &[PeriodDocument]) -> bool {
-    let known_ms =
-        |day: &PeriodDocument| (u64::from(day.up_seconds) + u64::from(day.down_seconds)) * 1_000;
     days.iter().map(known_ms).sum::<u64>() < DAY_MS
-        && days.iter().rev().skip(2).all(|it| known_ms(it) == 0)
+        && days.iter().rev().skip(2).all(|day| known_ms(day) == 0)
+}
+
+fn known_ms(day: &PeriodDocument) -> u64 {
+    (u64::from(day.up_seconds) + u64::from(day.down_seconds)) * 1_000
 }

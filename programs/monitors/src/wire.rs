@@ -103,7 +103,9 @@ pub(crate) struct Alerted {
 
 /// Packs items into as many frames as they need.
 pub(crate) fn encode(items: &[FrameItem]) -> Vec<Vec<u8>> {
-    let (mut frames, mut frame, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let mut frames = Vec::new();
+    let mut frame = Vec::new();
+    let mut bytes = 0;
     for (count, item) in (1..).zip(items.iter().map(codec::encode)) {
         bytes += item.len();
         frame.push(item);

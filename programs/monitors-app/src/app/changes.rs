@@ -28,7 +28,8 @@ pub(super) async fn commit(
         refuse_new_targets(&*app.host()?, &own_key, changes)?;
     }
 
-    let (mut texts, mut coming) = (Vec::new(), Vec::new());
+    let mut texts = Vec::new();
+    let mut coming = Vec::new();
     for change in changes {
         let record = match change.clone() {
             Change::Remove(name) => MonitorRecord::Remove(name),
@@ -42,6 +43,7 @@ pub(super) async fn commit(
         texts.push(record.to_text());
     }
     let Some(last_text) = texts.last() else { return Ok(()) };
+
     let earlier_secrets = app.host()?.saved_secrets();
     app.host()?.save_secrets(coming).map_err(|error| {
         let message = format!("the monitor's secrets cannot be saved: {error}");
@@ -49,7 +51,8 @@ pub(super) async fn commit(
     })?;
     let orders = texts.iter().cloned().map(write_order).collect();
     let written = writing::submit(&handle.context, orders, true).await;
-    let (mut host, now) = (app.host()?, handle.now().wall);
+    let mut host = app.host()?;
+    let now = handle.now().wall;
     if written.is_err() {
         // New headers for an unchanged check are in force as soon as they are saved.
         host.restore_secrets(earlier_secrets);
@@ -76,7 +79,7 @@ fn refuse_new_targets(
         let Change::Set(monitor) = change else { continue };
         let Definition { name, check, .. } = &monitor.0;
         let present = host.machine.definition(&MonitorId::new(owner, name));
-        if is_new_target(present.map(|it| &it.check), check) {
+        if is_new_target(present.map(|definition| &definition.check), check) {
             let message = format!(
                 "a public network takes no new monitors or targets, since anybody could read them \
                  for ever; {name} is not written"
@@ -90,7 +93,7 @@ fn refuse_new_targets(
 }
 
 fn is_new_target(present: Option<&Check>, wanted: &Check) -> bool {
-    present.is_none_or(|it| it.to_string() != wanted.to_string())
+    present.is_none_or(|present| present.to_string() != wanted.to_string())
 }
 
 /// The order to write a record of the monitors' topic.

@@ -15,7 +15,7 @@ use super::changes::{commit, own_monitor, request_context};
 use super::{MonitorsApp, placement};
 
 pub(super) fn export(request: &ApiRequest<'_>) -> ApiResult {
-    let with_secrets = request.query.number("secrets").is_some_and(|it| it > 0);
+    let with_secrets = request.query.number("secrets").is_some_and(|number| number > 0);
     if with_secrets && !request.client.access.sees_secrets() {
         let message = "this token may not see the secrets of jobs";
         let action = "leave them out, or make a token with `hypernode token new NAME --write`";
@@ -27,39 +27,49 @@ pub(super) fn export(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Checks the whole file, and only then writes its changes.
 pub(super) async fn import(request: &ApiRequest<'_>) -> ApiResult {
-    let (app, own_key) = (request.app::<MonitorsApp>(), request.engine().public_key());
+    let app = request.app::<MonitorsApp>();
+    let own_key = request.engine().public_key();
     let _turn = app.change_lock.lock().await;
     let order: MonitorImportRequest = request.parse_json_body("bad_monitor")?;
     let ImportPlan { mut changes, mut outcomes, unplaced, placed } = plan(request, &order)?;
     if order.preview {
         return ok("hypernode.monitor-import/1", MonitorImportDocument { monitors: outcomes });
     }
+
     let answers = placement::are_at_home(&unplaced).await;
-    let answer_for =
-        |name: &str| unplaced.iter().position(|it| it.name == name).map(|at| answers[at]);
+    let answer_for = |name: &str| {
+        unplaced.iter().position(|definition| definition.name == name).map(|at| answers[at])
+    };
     for change in &mut changes {
         if let Change::Set(monitor) = change {
             monitor.0.home |= answer_for(&monitor.0.name) == Some(Some(true));
         }
     }
+
     let (written, postponed) = changes.split_at(commit_within_quota(request, &changes).await?);
-    for it in &mut outcomes {
-        let is_in = |changes: &[Change]| changes.iter().any(|change| change.name() == it.name);
-        let answer = answer_for(&it.name).filter(|_| is_in(written));
-        if is_in(postponed) {
-            (it.outcome, it.note) = (ImportOutcome::Postponed, None);
-        } else if answer.is_some() || placed.contains(&it.name) {
-            placement::set_unplaced(app, MonitorId::new(&own_key, &it.name), answer == Some(None));
+    for monitor in &mut outcomes {
+        let is_written = written.iter().any(|change| change.name() == monitor.name);
+        let answer = if is_written { answer_for(&monitor.name) } else { None };
+        if postponed.iter().any(|change| change.name() == monitor.name) {
+            monitor.outcome = ImportOutcome::Postponed;
+            monitor.note = None;
+        } else if answer.is_some() || placed.contains(&monitor.name) {
+            placement::set_unplaced(
+                app,
+                MonitorId::new(&own_key, &monitor.name),
+                answer == Some(None),
+            );
         }
     }
     ok("hypernode.monitor-import/1", MonitorImportDocument { monitors: outcomes })
 }
 
+fn refuse(message: String, action: &str) -> ApiError {
+    let advice = format!("{action}; nothing was imported");
+    ApiError::bad_request("bad_monitor", message).with_advice(&advice)
+}
+
 fn plan(request: &ApiRequest<'_>, order: &MonitorImportRequest) -> Result<ImportPlan, ApiError> {
-    let refuse = |message: String, action: &str| {
-        let advice = format!("{action}; nothing was imported");
-        ApiError::bad_request("bad_monitor", message).with_advice(&advice)
-    };
     toml_size::check(&order.text)
         .map_err(|error| refuse(error.to_string(), "choose the file of an export"))?;
     let file = DeTable::parse(&order.text).map_err(|error| {
@@ -68,7 +78,8 @@ fn plan(request: &ApiRequest<'_>, order: &MonitorImportRequest) -> Result<Import
             "correct the file, which must be TOML as from an export, with straight quotes and plain spaces",
         )
     })?;
-    let (present, context) = (own_monitors(request)?, request_context(request.handle)?);
+    let present = own_monitors(request)?;
+    let context = request_context(request.handle)?;
     read_sections(&order.text, file.get_ref())
         .and_then(|sections| plan_import(&sections, &present, order.remove_others, &context))
         .map_err(|error| refuse(error.to_string(), &error.1.action))
@@ -91,7 +102,9 @@ async fn commit_within_quota(
 
 /// This member's monitors in the order of their names.
 fn own_monitors(request: &ApiRequest<'_>) -> Result<Vec<OwnMonitor>, ApiError> {
-    let (host, own_key) = (request.app::<MonitorsApp>().host()?, request.engine().public_key());
+    let host = request.app::<MonitorsApp>().host()?;
+    let own_key = request.engine().public_key();
     let all = host.machine.view(request.now().wall, &|_| None).ids();
-    Ok(all.iter().filter(|it| it.1 == own_key).filter_map(|it| own_monitor(&host, &it.0)).collect())
+    let own = all.iter().filter(|(_, owner)| *owner == own_key);
+    Ok(own.filter_map(|(id, _)| own_monitor(&host, id)).collect())
 }

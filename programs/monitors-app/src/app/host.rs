@@ -78,10 +78,13 @@ impl MonitorHost {
 
     /// Gives the machine our records that are not sealed yet, and what an earlier run has saved.
     pub(crate) fn restore(&mut self, now: Now, node: &Node, last_run: &Range<Timestamp>) {
-        for (number, _, text) in node.unsealed_records().filter(|it| it.1 == MONITORS_TOPIC) {
+        for (number, _, text) in
+            node.unsealed_records().filter(|(_, topic, _)| *topic == MONITORS_TOPIC)
+        {
             self.machine.on_own_record(now.wall, number, text);
         }
-        (self.secrets, self.saved_state) = (self.files.read_secrets(), self.files.read_state());
+        self.secrets = self.files.read_secrets();
+        self.saved_state = self.files.read_state();
         self.machine.restore(
             now.wall,
             self.saved_state.clone(),
@@ -110,8 +113,8 @@ impl MonitorHost {
         if self.machine.is_idle() {
             return Vec::new();
         }
-        let (owners, name_of) = (self.machine.owners(), |key: &PublicKey| member_name(node, key));
-        self.former_owners.extend(owners.iter().filter(|owner| name_of(owner).is_none()));
+        let owners = self.machine.owners();
+        self.former_owners.extend(owners.iter().filter(|owner| member_name(node, owner).is_none()));
         let own = node.sealed_state().member(&node.address());
         let mut own_ips = own.map(|member| node.ips_of(member)).unwrap_or_default();
         own_ips.extend(node.own_hosts().iter().filter_map(|host| Some(host.endpoint()?.ip)));
@@ -124,13 +127,14 @@ impl MonitorHost {
             recipients: recipients(node, &owners),
             own_ips,
             line,
-            name_of: &name_of,
+            name_of: &|key| member_name(node, key),
             zone_of,
             find_zone: &time_zone::find,
         };
         // The secrets of a definition that the chain has just brought count from its first probe.
         self.machine.match_trackers_with_catalog(now.wall);
-        let secrets = self.secrets_in_force().map(|it| (it.id, it.secrets.clone())).collect();
+        let secrets =
+            self.secrets_in_force().map(|saved| (saved.id, saved.secrets.clone())).collect();
         let effects = self.machine.step(now.wall, &surroundings, &secrets);
         self.save_if_due(now.mono);
         self.worker.queue(now.mono, effects.work);
@@ -139,7 +143,7 @@ impl MonitorHost {
 
     /// The secrets of one of our monitors, as it is defined now.
     pub(crate) fn secrets_of(&self, id: &MonitorId) -> Option<&Secrets> {
-        self.secrets_in_force().find(|it| it.id == *id).map(|it| &it.secrets)
+        self.secrets_in_force().find(|saved| saved.id == *id).map(|saved| &saved.secrets)
     }
 
     /// Writes the secrets of our monitors, with those for definitions that are about to be written.
@@ -149,11 +153,10 @@ impl MonitorHost {
         coming: impl IntoIterator<Item = SavedSecrets>,
     ) -> io::Result<()> {
         let coming: Vec<SavedSecrets> = coming.into_iter().collect();
-        let is_replaced = |old: &SavedSecrets| {
-            coming.iter().any(|new| new.id == old.id && new.check.shares_secrets_with(&old.check))
-        };
-        let kept = self.secrets_in_force().filter(|it| !is_replaced(it));
-        let all = kept.chain(&coming).filter(|it| it.secrets != Secrets::default());
+        let kept = self.secrets_in_force().filter(|old| {
+            !coming.iter().any(|new| new.id == old.id && new.check.shares_secrets_with(&old.check))
+        });
+        let all = kept.chain(&coming).filter(|saved| saved.secrets != Secrets::default());
         let all: Vec<SavedSecrets> = all.cloned().collect();
         if all != self.secrets {
             self.files.write_secrets(&all)?;
@@ -188,7 +191,8 @@ impl MonitorHost {
 
     /// Writes all that has changed, before the machine ends.
     pub(crate) fn save_all(&mut self, now: Monotonic) {
-        (self.next_state_save, self.next_history_save) = (now, now);
+        self.next_state_save = now;
+        self.next_history_save = now;
         if !self.machine.is_idle() {
             self.machine.take_checkpoint();
         }
@@ -221,12 +225,10 @@ impl MonitorHost {
     }
 
     fn secrets_in_force(&self) -> impl Iterator<Item = &SavedSecrets> {
-        let is_in_force = |saved: &&SavedSecrets| {
-            self.machine
-                .definition(&saved.id)
-                .is_some_and(|it| it.check.shares_secrets_with(&saved.check))
-        };
-        self.secrets.iter().filter(is_in_force)
+        self.secrets.iter().filter(|saved| {
+            let definition = self.machine.definition(&saved.id);
+            definition.is_some_and(|definition| definition.check.shares_secrets_with(&saved.check))
+        })
     }
 }
 
@@ -237,7 +239,8 @@ pub(super) fn read_records(
     take: &mut dyn FnMut(PublicKey, u64, &str),
 ) -> ReadProgress {
     let Ok(node) = engine.node() else { return ReadProgress::Blocked };
-    let (end, mut next) = (node.sealed_height().next(), *next_height);
+    let end = node.sealed_height().next();
+    let mut next = *next_height;
     if next >= end {
         return ReadProgress::Done;
     }
@@ -246,7 +249,8 @@ pub(super) fn read_records(
         if pruned::missing_records(db).is_some_and(|(until, _)| next <= until) {
             return None;
         }
-        let (search, mut records) = (RecordSearch::new(db, node, &filter), Vec::new());
+        let search = RecordSearch::new(db, node, &filter);
+        let mut records = Vec::new();
         for _ in 0..BLOCKS_PER_SLICE {
             next = search.next_candidate_height(next).min(end);
             if next == end {
@@ -268,22 +272,24 @@ pub(super) fn read_records(
 /// The name of a member, or else its address. `None` if the key is not a member's. A member that is
 /// void counts, since it may be let in again.
 pub(crate) fn member_name(node: &Node, key: &PublicKey) -> Option<String> {
-    let (state, address) = (node.sealed_state(), node.names().network.address_of(key));
-    let is_listed = state.registry.binary_search_by(|it| it.address.cmp(&address)).is_ok();
+    let state = node.sealed_state();
+    let address = node.names().network.address_of(key);
+    let is_listed = state.registry.binary_search_by(|member| member.address.cmp(&address)).is_ok();
     let is_member = is_listed || state.member(&address).is_some();
     is_member.then(|| title(state.name_of(&address), &address.to_string()))
 }
 
 /// Those of the owners to whom this board may write: its own, and those that it is a watcher of.
 fn recipients(node: &Node, owners: &BTreeSet<PublicKey>) -> BTreeMap<PublicKey, Entrusted> {
+    owners.iter().filter_map(|owner| Some((*owner, request_of(node, owner)?))).collect()
+}
+
+fn request_of(node: &Node, owner: &PublicKey) -> Option<Entrusted> {
     let watchers = node.watchers();
-    let request_of = |owner: &PublicKey| match *owner == node.public_key() {
+    if *owner == node.public_key() {
         // Our own contact may be in the home network, and then the others are not told of it.
-        true => Some(Entrusted {
-            contact: watchers.contact().cloned(),
-            ..watchers.own_request().clone()
-        }),
-        false => watchers.request_of(owner).filter(|it| it.contact.is_some()).cloned(),
-    };
-    owners.iter().filter_map(|owner| Some((*owner, request_of(owner)?))).collect()
+        let contact = watchers.contact().cloned();
+        return Some(Entrusted { contact, ..watchers.own_request().clone() });
+    }
+    watchers.request_of(owner).filter(|request| request.contact.is_some()).cloned()
 }

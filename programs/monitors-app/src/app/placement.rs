@@ -22,17 +22,19 @@ const LOOKUP_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Whether a monitor's host has only private addresses here. `None` if it has no address.
 pub(super) async fn is_at_home(definition: &Definition) -> Option<bool> {
-    let Some(host) = definition.check.host().filter(|_| !definition.home) else {
-        return Some(definition.home);
-    };
+    if definition.home {
+        return Some(true);
+    }
+    let Some(host) = definition.check.host() else { return Some(false) };
     let found = timeout(LOOKUP_TIMEOUT, async_net::resolve((host.as_str(), 0))).await?.ok()?;
-    found.iter().map(|it| !is_public(it.ip().to_canonical())).min()
+    found.iter().map(|address| !is_public(address.ip().to_canonical())).min()
 }
 
 /// Like [`is_at_home`], for several monitors in the time of one.
 pub(super) async fn are_at_home(definitions: &[Definition]) -> Vec<Option<bool>> {
     let executor = LocalExecutor::new();
-    let lookups: Vec<_> = definitions.iter().map(|it| executor.spawn(is_at_home(it))).collect();
+    let lookups: Vec<_> =
+        definitions.iter().map(|definition| executor.spawn(is_at_home(definition))).collect();
     let mut answers = Vec::new();
     for lookup in lookups {
         answers.push(executor.run(lookup).await);
@@ -43,8 +45,10 @@ pub(super) async fn are_at_home(definitions: &[Definition]) -> Vec<Option<bool>>
 /// Notes whether one of our monitors still waits for the first address of its host.
 pub(super) fn set_unplaced(app: &MonitorsApp, id: MonitorId, is_unplaced: bool) {
     let mut unplaced = app.unplaced.borrow_mut();
-    unplaced.retain(|it| *it != id);
-    unplaced.extend(is_unplaced.then_some(id));
+    unplaced.retain(|other| *other != id);
+    if is_unplaced {
+        unplaced.push(id);
+    }
 }
 
 /// Keeps looking up the names that had no address. It never returns.
@@ -65,8 +69,9 @@ pub(super) async fn place_late_names(app: &MonitorsApp, handle: &NodeHandle) {
 
 async fn place(app: &MonitorsApp, handle: &NodeHandle, id: MonitorId) -> Result<(), ApiError> {
     let _turn = app.change_lock.lock().await;
-    let monitor = own_monitor(&*app.host()?, &id).filter(|_| app.unplaced.borrow().contains(&id));
-    if let Some((old, secrets)) = monitor {
+    let monitor = own_monitor(&*app.host()?, &id);
+    let is_unplaced = app.unplaced.borrow().contains(&id);
+    if is_unplaced && let Some((old, secrets)) = monitor {
         let Some(home) = is_at_home(&old).await else { return Ok(()) };
         if home != old.home {
             let new = Definition { home, since: handle.now().wall, ..old };

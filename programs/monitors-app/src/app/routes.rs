@@ -5,7 +5,6 @@ use std::time::Duration;
 use hyper::body::Incoming;
 use hyper::http::request::Parts;
 use hyper::{StatusCode, Uri};
-use hypernode_core::node::Node;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::is_called;
 use hypernode_http::timeout;
@@ -47,7 +46,7 @@ pub(super) fn routes() -> Vec<Route> {
             .summary("The monitors of all members")
             .numeric_options(&["history"])
             .text_options(&["member"]),
-        post("/v1/monitors", Write, Async(|it| Box::pin(change(it))))
+        post("/v1/monitors", Write, Async(|request| Box::pin(change(request))))
             .summary("Add, change, pause, resume or remove a monitor"),
         get("/v1/monitors/{name}", Read, Sync(show))
             .summary("A monitor with its incidents")
@@ -55,13 +54,13 @@ pub(super) fn routes() -> Vec<Route> {
         get("/v1/monitor-file", Read, Sync(file_routes::export))
             .summary("This member's monitors as a file")
             .numeric_options(&["secrets"]),
-        post("/v1/monitor-file", Write, LongBody(|it| Box::pin(file_routes::import(it))))
+        post("/v1/monitor-file", Write, LongBody(|request| Box::pin(file_routes::import(request))))
             .summary("Import a file of monitors"),
         get("/status", Access::None, PageFile).summary("The status page of the public monitors"),
         get("/overview/monitors", Access::None, Sync(list_public)).summary("The public monitors"),
         get("/ping/{secret}", Access::None, ping).summary("A job's report").media_type(TEXT),
         post("/ping/{secret}", Access::None, ping).summary("A job's report").media_type(TEXT),
-        post("/v1/probes", Owner, Async(|it| Box::pin(exchange_work(it))))
+        post("/v1/probes", Owner, Async(|request| Box::pin(exchange_work(request))))
             .summary("Report probes and alerts, and fetch new ones"),
     ]
 }
@@ -80,24 +79,26 @@ fn list(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Lists the monitors that their owners have made public, without their targets.
 fn list_public(request: &ApiRequest<'_>) -> ApiResult {
-    let public = describe(request, HistoryDepth::ForList, |_, it| it.public)?;
-    let monitors = public.into_iter().map(|it| it.summary).collect();
+    let public = describe(request, HistoryDepth::ForList, |_, definition| definition.public)?;
+    let monitors = public.into_iter().map(|monitor| monitor.summary).collect();
     let network = request.engine().network().name.to_string();
     ok("hypernode.public-monitors/1", PublicMonitorsDocument { network, monitors })
 }
 
 /// Answers with the monitor whose name is in the path: ours, or else the only one of that name.
 fn show(request: &ApiRequest<'_>) -> ApiResult {
-    let name = request.decoded_parameter();
-    let (name, is_of_owner) = (fold_name(&clean_name(&name)), owner_filter(request)?);
-    let is_wanted =
-        |owner: &PublicKey, it: &Definition| is_of_owner(owner, it) && fold_name(&it.name) == name;
-    match &describe(request, HistoryDepth::Full, is_wanted)?[..] {
+    let name = fold_name(&clean_name(&request.decoded_parameter()));
+    let is_of_owner = owner_filter(request)?;
+    let found = describe(request, HistoryDepth::Full, |owner, definition| {
+        is_of_owner(owner, definition) && fold_name(&definition.name) == name
+    })?;
+    match &found[..] {
         [] => Err(no_such_monitor()),
         [only] => ok(MONITOR_SCHEMA, only),
         [first, ..] if first.own => ok(MONITOR_SCHEMA, first),
         several => {
-            let owners: Vec<&str> = several.iter().map(|it| &*it.summary.member).collect();
+            let owners: Vec<&str> =
+                several.iter().map(|monitor| &*monitor.summary.member).collect();
             let message = format!("{} each have a monitor of this name", owners.join(" and "));
             Err(ApiError::bad_query(message).with_advice("name the member, too"))
         }
@@ -117,19 +118,28 @@ async fn change(request: &ApiRequest<'_>) -> ApiResult {
     // Each change builds on the one before, so they must not overlap.
     let _turn = app.change_lock.lock().await;
     let monitor = apply(request, &id, &order)?;
-    let describe_it = || {
-        let is_it = |owner: &PublicKey, it: &Definition| MonitorId::new(owner, &it.name) == id;
-        describe(request, HistoryDepth::Full, is_it)?.pop().ok_or_else(no_such_monitor)
-    };
     let (removed, change) = match order.action {
-        MonitorAction::Remove => (Some(describe_it()?), Change::Remove(monitor.0.name)),
+        MonitorAction::Remove => {
+            (Some(describe_by_id(request, id)?), Change::Remove(monitor.0.name))
+        }
         _ => (None, Change::Set(Box::new(monitor))),
     };
     commit(app, request.handle, &[change]).await?;
     if decides_place {
         placement::set_unplaced(app, id, order.home.is_none());
     }
-    ok(MONITOR_SCHEMA, removed.map_or_else(describe_it, Ok)?)
+    let document = match removed {
+        Some(document) => document,
+        None => describe_by_id(request, id)?,
+    };
+    ok(MONITOR_SCHEMA, document)
+}
+
+fn describe_by_id(request: &ApiRequest<'_>, id: MonitorId) -> Result<MonitorDocument, ApiError> {
+    let mut found = describe(request, HistoryDepth::Full, |owner, definition| {
+        MonitorId::new(owner, &definition.name) == id
+    })?;
+    found.pop().ok_or_else(no_such_monitor)
 }
 
 /// Ignores the body of a job's report, in which clients of Healthchecks send a log.
@@ -147,7 +157,8 @@ fn take_ping(http: &HttpExchange<'_>, uri: &Uri) -> Result<(), ApiError> {
         ApiError::not_found("a job cannot report this")
             .with_advice("let start, fail, log or an exit code from 0 to 255 follow the secret")
     })?;
-    let (app, now) = (http.app::<MonitorsApp>(), http.handle.now().wall);
+    let app = http.app::<MonitorsApp>();
+    let now = http.handle.now().wall;
     if !app.host()?.machine.on_ping(now, secret, signal.with_query(uri.query().unwrap_or(""))) {
         let advice = "`hypernode monitor show` on its owner's board prints the right address";
         return Err(ApiError::not_found("no job has this secret").with_advice(advice));
@@ -158,7 +169,8 @@ fn take_ping(http: &HttpExchange<'_>, uri: &Uri) -> Result<(), ApiError> {
 
 /// Takes a worker's results, and gives it new work if it waits for some.
 async fn exchange_work(request: &ApiRequest<'_>) -> ApiResult {
-    let (app, now) = (request.app::<MonitorsApp>(), request.now());
+    let app = request.app::<MonitorsApp>();
+    let now = request.now();
     let order: WorkRequest = request.parse_json_body("bad_order")?;
     let signal = {
         let mut host = app.host()?;
@@ -171,7 +183,8 @@ async fn exchange_work(request: &ApiRequest<'_>) -> ApiResult {
         if !order.wait || !host.worker.is_present(now.mono) {
             app.wake();
         }
-        (order.wait && host.worker.admit(now.mono, order.is_fallback)).then(|| host.worker.signal())
+        let is_admitted = order.wait && host.worker.admit(now.mono, order.is_fallback);
+        is_admitted.then(|| host.worker.signal())
     };
     let next_work = async {
         let Some(signal) = signal else { return Ok::<_, ApiError>(Work::default()) };
@@ -194,28 +207,35 @@ pub(super) fn write_metrics(request: &ApiRequest<'_>, metrics: &mut MetricsWrite
     use MonitorState::{Down, Paused, Unknown, Up};
     let Ok(all) = describe(request, HistoryDepth::None, |_, _| true) else { return };
     let counts = [Up, Down, Unknown, Paused].map(|state| {
-        let own = all.iter().filter(|it| it.own && it.summary.state == state);
+        let own = all.iter().filter(|monitor| monitor.own && monitor.summary.state == state);
         (label("state", state.name()), own.count())
     });
     metrics.write_family("monitors", "This member's monitors by their state.", counts);
-    let named = || all.iter().filter(|it| it.definition.public || request.client.access >= Read);
-    let labels = |it: &MonitorDocument, more: &str| {
-        let name = it.summary.name.replace('\\', r"\\").replace('"', "\\\"");
-        format!("{{monitor=\"{name}\",member=\"{}\"{more}}}", it.summary.member)
-    };
-    let known = named().filter(|it| matches!(it.summary.state, Up | Down));
-    let up = known.map(|it| (labels(it, ""), u8::from(it.summary.state == Up)));
+
+    let named =
+        all.iter().filter(|monitor| monitor.definition.public || request.client.access >= Read);
+    let known = named.clone().filter(|monitor| matches!(monitor.summary.state, Up | Down));
+    let up = known.map(|monitor| (labels(monitor, ""), u8::from(monitor.summary.state == Up)));
     metrics.write_family("monitor_up", "Whether a monitor is up, as long as that is known.", up);
-    let times = named().flat_map(|it| {
-        it.homes.iter().filter_map(move |home| {
-            Some((labels(it, &format!(",home=\"{}\"", home.member)), seconds(home.time_ms?)))
+
+    let times = named.clone().flat_map(|monitor| {
+        monitor.homes.iter().filter_map(move |home| {
+            Some((labels(monitor, &format!(",home=\"{}\"", home.member)), seconds(home.time_ms?)))
         })
     });
     let help = "How long the last probe from a home took.";
     metrics.write_family("monitor_response_seconds", help, times);
-    let ends = named().filter_map(|it| Some((labels(it, ""), it.certificate_ends?.0 / 1000)));
+
+    let ends =
+        named.filter_map(|monitor| Some((labels(monitor, ""), monitor.certificate_ends?.0 / 1000)));
     let help = "When the certificate of a monitor's target ends.";
     metrics.write_family("monitor_certificate_end_timestamp_seconds", help, ends);
+}
+
+/// The labels of a monitor's metric, with `more` at their end.
+fn labels(monitor: &MonitorDocument, more: &str) -> String {
+    let name = monitor.summary.name.replace('\\', r"\\").replace('"', "\\\"");
+    format!("{{monitor=\"{name}\",member=\"{}\"{more}}}", monitor.summary.member)
 }
 
 /// Has the core write a record of the monitors' topic, and returns its number.
@@ -229,17 +249,25 @@ fn describe(
     depth: HistoryDepth,
     is_wanted: impl Fn(&PublicKey, &Definition) -> bool,
 ) -> Result<Vec<MonitorDocument>, ApiError> {
-    let (engine, host) = (request.engine(), request.app::<MonitorsApp>().host()?);
+    let engine = request.engine();
+    let host = request.app::<MonitorsApp>().host()?;
     let node = engine.node()?;
     let name_of = |key: &PublicKey| member_name(node, key);
     let view = host.machine.view(request.now().wall, &name_of);
-    let describe_one = |(id, owner): (MonitorId, PublicKey)| {
-        host.machine.definition(&id).filter(|it| is_wanted(&owner, it))?;
-        let secrets = host.secrets_of(&id).filter(|_| request.client.access.sees_secrets());
-        let ping_path = secrets.and_then(|it| Some(format!("{PING_PREFIX}{}", it.ping.as_ref()?)));
-        Some(MonitorDocument { ping_path, ..view.describe(&id, depth)? })
-    };
-    Ok(view.ids().into_iter().filter_map(describe_one).collect())
+    let documents = view.ids().into_iter().filter_map(|(id, owner)| {
+        if !is_wanted(&owner, host.machine.definition(&id)?) {
+            return None;
+        }
+        let mut document = view.describe(&id, depth)?;
+        if request.client.access.sees_secrets()
+            && let Some(secrets) = host.secrets_of(&id)
+        {
+            document.ping_path =
+                secrets.ping.as_ref().map(|secret| format!("{PING_PREFIX}{secret}"));
+        }
+        Some(document)
+    });
+    Ok(documents.collect())
 }
 
 /// Accepts the monitors of the member that the option `member` names, or all without that option.
@@ -247,9 +275,10 @@ fn owner_filter(
     request: &ApiRequest<'_>,
 ) -> Result<impl Fn(&PublicKey, &Definition) -> bool, ApiError> {
     let who = lookup::member_option(request)?;
-    let is_member =
-        |who: &String, node: &Node| find_member(node.sealed_state().registry.iter(), who).is_some();
-    if who.as_ref().is_some_and(|who| request.engine().node().is_ok_and(|it| !is_member(who, it))) {
+    if let Some(who) = &who
+        && let Ok(node) = request.engine().node()
+        && find_member(node.sealed_state().registry.iter(), who).is_none()
+    {
         let advice = "see who there is with `hypernode members`";
         return Err(ApiError::not_found("there is no such member").with_advice(advice));
     }
@@ -271,8 +300,8 @@ fn apply(
     let old = host.machine.definition(id);
     match (order.action, old) {
         (MonitorAction::Add, Some(_)) => {
-            let (message, action) =
-                ("you have a monitor of this name", "change it, or choose another name");
+            let message = "you have a monitor of this name";
+            let action = "change it, or choose another name";
             return Err(ApiError::conflict("exists", message, action));
         }
         (MonitorAction::Add, None) if !host.machine.has_room() => {
@@ -286,7 +315,8 @@ fn apply(
         }
     }
     let old_secrets = host.secrets_of(id).cloned().unwrap_or_default();
-    let applied = order.apply(old.map(|it| (it, &old_secrets)), &request_context(request.handle)?);
+    let applied =
+        order.apply(old.map(|old| (old, &old_secrets)), &request_context(request.handle)?);
     applied.map_err(|RequestError { message, action }| {
         ApiError::bad_request("bad_monitor", message).with_advice(&action)
     })

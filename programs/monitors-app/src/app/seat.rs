@@ -43,7 +43,9 @@ struct NewestDefinitions(BTreeMap<String, (Definition, bool)>);
 impl NewestDefinitions {
     fn apply(&mut self, record: Option<MonitorRecord>, is_ours: bool) {
         match record {
-            Some(MonitorRecord::Set(it)) => self.0.insert(it.name.to_lowercase(), (it, is_ours)),
+            Some(MonitorRecord::Set(definition)) => {
+                self.0.insert(definition.name.to_lowercase(), (definition, is_ours))
+            }
             Some(MonitorRecord::Remove(name)) => self.0.remove(&name.to_lowercase()),
             Some(MonitorRecord::Incidents(_)) | None => None,
         };
@@ -55,7 +57,8 @@ impl SeatMonitors {
         let Ok(node) = engine.node() else { return ReadProgress::Blocked };
         let keys = [node.former_keys(), &[node.public_key()]].concat();
         if keys != self.keys {
-            (self.keys, self.next_height) = (keys, Height(1));
+            self.keys = keys;
+            self.next_height = Height(1);
             self.newest.0.clear();
             for (definition, _) in &self.carried {
                 self.newest.apply(Some(MonitorRecord::Set(definition.clone())), false);
@@ -69,24 +72,35 @@ impl SeatMonitors {
     }
 }
 
+fn parse_carried(monitor: &CarriedMonitor) -> Option<(Definition, Secrets)> {
+    let MonitorRecord::Set(definition) = MonitorRecord::parse(&monitor.record)? else {
+        return None;
+    };
+    let secrets = serde_json::from_str(&monitor.secrets.to_string()).unwrap_or_default();
+    Some((definition, secrets))
+}
+
 impl MonitorKeeper for MonitorsApp {
     fn carry(&self, handle: &NodeHandle, monitors: &[CarriedMonitor]) {
-        let parse = |it: &CarriedMonitor| match MonitorRecord::parse(&it.record)? {
-            MonitorRecord::Set(definition) => Some((
-                definition,
-                serde_json::from_str(&it.secrets.to_string()).unwrap_or_default(),
-            )),
-            MonitorRecord::Remove(_) | MonitorRecord::Incidents(_) => None,
-        };
-        let carried: Vec<(Definition, Secrets)> = monitors.iter().filter_map(parse).collect();
+        let carried: Vec<(Definition, Secrets)> =
+            monitors.iter().filter_map(parse_carried).collect();
         let own = handle.engine().public_key();
         let mut saved = Vec::new();
-        for (it, secrets) in carried.iter().filter(|it| it.1 != Secrets::default()) {
-            let (id, check) = (MonitorId::new(&own, &it.name), it.check.clone());
-            saved.push(SavedSecrets { id, check, secrets: secrets.clone() });
+        for (definition, secrets) in
+            carried.iter().filter(|(_, secrets)| *secrets != Secrets::default())
+        {
+            let id = MonitorId::new(&own, &definition.name);
+            saved.push(SavedSecrets {
+                id,
+                check: definition.check.clone(),
+                secrets: secrets.clone(),
+            });
         }
         let files = handle.data_dir.as_deref().map(MonitorFiles::in_dir);
-        if let Some(files) = files.filter(|it| !saved.is_empty() && it.read_secrets().is_empty()) {
+        if let Some(files) = files
+            && !saved.is_empty()
+            && files.read_secrets().is_empty()
+        {
             // If this fails, `adopt_monitors` saves them.
             let _ = files.write_secrets(&saved);
         }
@@ -105,41 +119,55 @@ impl MonitorKeeper for MonitorsApp {
 impl MonitorsApp {
     /// This member's monitors, with those that are still to be added, and also after it has left.
     async fn own_monitors(&self, handle: &NodeHandle) -> OwnMonitors {
-        let carry = |definition| {
-            let secrets = self.find_secrets(handle, &definition)?.secrets;
-            let secrets = serde_json::to_value(secrets).expect("plain data");
-            Ok(CarriedMonitor { record: MonitorRecord::Set(definition).to_text(), secrets })
-        };
         if handle.engine().node().is_err() {
-            return self.running_monitors(handle)?.into_iter().map(carry).collect();
+            let running = self.running_monitors(handle)?;
+            return running
+                .into_iter()
+                .map(|definition| self.for_backup(handle, definition))
+                .collect();
         }
-        self.read_seat(handle).await?.0.into_values().map(|it| carry(it.0)).collect()
+        let newest = self.read_seat(handle).await?.0;
+        newest.into_values().map(|(definition, _)| self.for_backup(handle, definition)).collect()
+    }
+
+    /// A monitor with its secrets, as a backup file holds it.
+    fn for_backup(
+        &self,
+        handle: &NodeHandle,
+        definition: Definition,
+    ) -> Result<CarriedMonitor, ApiError> {
+        let secrets = self.find_secrets(handle, &definition)?.secrets;
+        let secrets = serde_json::to_value(secrets).expect("plain data");
+        Ok(CarriedMonitor { record: MonitorRecord::Set(definition).to_text(), secrets })
     }
 
     /// This member's monitors as they are in memory, for a node that cannot read its chain.
     fn running_monitors(&self, handle: &NodeHandle) -> Result<Vec<Definition>, ApiError> {
-        let (host, own) = (self.host()?, handle.engine().public_key());
+        let host = self.host()?;
+        let own = handle.engine().public_key();
         let mut all = self.seat.borrow().newest.clone();
         // Those that are still to be added do not run yet.
         all.0.retain(|_, (_, is_ours)| !*is_ours);
         let ids = host.machine.view(handle.now().wall, &|_| None).ids();
-        for id in ids.iter().filter(|it| it.1 == own).map(|it| &it.0) {
+        for (id, _) in ids.iter().filter(|(_, owner)| *owner == own) {
             all.apply(host.machine.definition(id).cloned().map(MonitorRecord::Set), true);
         }
-        Ok(all.0.into_values().map(|it| it.0).collect())
+        Ok(all.0.into_values().map(|(definition, _)| definition).collect())
     }
 
     /// Gives restored monitors their secrets, and writes those that our key lacks. Returns whether
     /// that is complete.
     async fn adopt_monitors(&self, handle: &NodeHandle) -> Result<bool, ApiError> {
-        let (engine, _turn) = (&handle.context.engine, self.change_lock.lock().await);
+        let engine = &handle.context.engine;
+        let _turn = self.change_lock.lock().await;
         let is_ready = engine.borrow().node()?.knows_own_past();
         if self.seat.borrow().carried.is_empty() && engine.borrow().node()?.former_keys().is_empty()
         {
             return Ok(is_ready);
         }
         let all = self.read_seat(handle).await?.0;
-        engine.borrow_mut().board.monitors_to_restore = all.values().filter(|it| !it.1).count();
+        engine.borrow_mut().board.monitors_to_restore =
+            all.values().filter(|(_, is_ours)| !*is_ours).count();
         for (definition, is_ours) in all.into_values() {
             let saved = self.find_secrets(handle, &definition)?;
             let is_new = !is_ours && is_ready;
@@ -177,8 +205,11 @@ impl MonitorsApp {
                 }
             }
         }
-        let (mut all, engine) = (self.seat.borrow().newest.clone(), engine.borrow());
-        for (_, _, text) in engine.node()?.unsealed_records().filter(|it| it.1 == MONITORS_TOPIC) {
+        let mut all = self.seat.borrow().newest.clone();
+        let engine = engine.borrow();
+        for (_, _, text) in
+            engine.node()?.unsealed_records().filter(|(_, topic, _)| *topic == MONITORS_TOPIC)
+        {
             all.apply(MonitorRecord::parse(text), true);
         }
         Ok(all)
@@ -192,14 +223,18 @@ impl MonitorsApp {
         definition: &Definition,
     ) -> Result<SavedSecrets, ApiError> {
         let own = handle.engine().public_key();
-        let (id, check) = (MonitorId::new(&own, &definition.name), definition.check.clone());
-        let (saved, seat) = (self.host()?.saved_secrets(), self.seat.borrow());
-        let saved = saved.iter().map(|it| (it.id, &it.check, &it.secrets));
-        let carried = seat
-            .carried
-            .iter()
-            .map(|(it, secrets)| (MonitorId::new(&own, &it.name), &it.check, secrets));
-        let found = saved.chain(carried).find(|it| it.0 == id && check.shares_secrets_with(it.1));
-        Ok(SavedSecrets { id, check, secrets: found.map(|it| it.2.clone()).unwrap_or_default() })
+        let id = MonitorId::new(&own, &definition.name);
+        let check = definition.check.clone();
+        let saved = self.host()?.saved_secrets();
+        let seat = self.seat.borrow();
+        let saved = saved.iter().map(|saved| (saved.id, &saved.check, &saved.secrets));
+        let carried = seat.carried.iter().map(|(carried, secrets)| {
+            (MonitorId::new(&own, &carried.name), &carried.check, secrets)
+        });
+        let found = saved.chain(carried).find(|(other_id, other_check, _)| {
+            *other_id == id && check.shares_secrets_with(other_check)
+        });
+        let secrets = found.map(|(_, _, secrets)| secrets.clone()).unwrap_or_default();
+        Ok(SavedSecrets { id, check, secrets })
     }
 }
