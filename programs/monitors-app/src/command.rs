@@ -69,26 +69,31 @@ impl Pluggable for Monitor {
 
     fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let api = global.client()?;
-        let named = |action, name: &str| MonitorRequest {
-            action,
-            name: name.trim().to_owned(),
-            ..MonitorRequest::default()
-        };
-        let mut send = |request| send(global, &api, &request, out);
         let done = match &self.command {
             None => list(global, &api, &ListMonitors::default(), out),
-            Some(MonitorCommand::List(it)) => list(global, &api, it, out),
-            Some(MonitorCommand::Show(it)) => show(global, &api, it, out),
-            Some(MonitorCommand::Add(add)) => send(add.request()?),
-            Some(MonitorCommand::Change(change)) => send(change.request()?),
-            Some(MonitorCommand::Pause(it)) => send(named(MonitorAction::Pause, &it.name)),
-            Some(MonitorCommand::Resume(it)) => send(named(MonitorAction::Resume, &it.name)),
-            Some(MonitorCommand::Remove(it)) => send(named(MonitorAction::Remove, &it.name)),
-            Some(MonitorCommand::Export(it)) => export(global, &api, it, out),
-            Some(MonitorCommand::Import(it)) => import(global, &api, it, out),
+            Some(MonitorCommand::List(options)) => list(global, &api, options, out),
+            Some(MonitorCommand::Show(options)) => show(global, &api, options, out),
+            Some(MonitorCommand::Add(add)) => send(global, &api, &add.request()?, out),
+            Some(MonitorCommand::Change(change)) => send(global, &api, &change.request()?, out),
+            Some(MonitorCommand::Pause(pause)) => {
+                send(global, &api, &bare_request(MonitorAction::Pause, &pause.name), out)
+            }
+            Some(MonitorCommand::Resume(resume)) => {
+                send(global, &api, &bare_request(MonitorAction::Resume, &resume.name), out)
+            }
+            Some(MonitorCommand::Remove(remove)) => {
+                send(global, &api, &bare_request(MonitorAction::Remove, &remove.name), out)
+            }
+            Some(MonitorCommand::Export(options)) => export(global, &api, options, out),
+            Some(MonitorCommand::Import(options)) => import(global, &api, options, out),
         };
         done.map(|()| Exit::Done)
     }
+}
+
+/// A request that has a name and no settings.
+fn bare_request(action: MonitorAction, name: &str) -> MonitorRequest {
+    MonitorRequest { action, name: name.trim().to_owned(), ..MonitorRequest::default() }
 }
 
 fn list(
@@ -114,14 +119,14 @@ fn list(
     }
 
     out.table(&tables::monitors_table(&all.monitors))?;
-    let troubled = all.monitors.iter().filter(|it| it.own && it.reason.is_some());
+    let troubled = all.monitors.iter().filter(|monitor| monitor.own && monitor.reason.is_some());
     let sentences: Vec<String> = troubled.map(describe::state_sentence).collect();
     if !sentences.is_empty() {
         out.line(format_args!("\n{}", sentences.join("\n")))?;
     }
 
     out.flush()?;
-    if all.monitors.iter().any(|it| it.own && !it.definition.paused) {
+    if all.monitors.iter().any(|monitor| monitor.own && !monitor.definition.paused) {
         let expects_prober = true;
         warn_of_missing_setup(&all, expects_prober);
     }
@@ -150,7 +155,8 @@ fn show(
     print_job_call(global, api, &monitor, out)?;
     out.line(format_args!("\n{}", describe::details(&monitor)))?;
 
-    let (homes, incidents) = (&monitor.homes, &monitor.summary.incidents);
+    let homes = &monitor.homes;
+    let incidents = &monitor.summary.incidents;
     if !homes.is_empty() {
         out.line(format_args!("\n{}", tables::homes_table(homes).render_to_width(out.columns())))?;
     }
@@ -173,7 +179,7 @@ fn send(
     // A new target can cost a monitor its headers. To warn of that, we must look before the change.
     let may_drop_headers = request.action == MonitorAction::Change && request.target.is_some();
     let had_headers = may_drop_headers
-        && api.fetch_json(&monitor_path(&request.name)).is_ok_and(|it| has_headers(&it));
+        && api.fetch_json(&monitor_path(&request.name)).is_ok_and(|monitor| has_headers(&monitor));
 
     let mut text = retry_while_starting(|| api.post("/v1/monitors", request))?;
     let is_removed = request.action == MonitorAction::Remove;
@@ -277,12 +283,14 @@ fn finish_postponed(
     let mut announced = 0;
     loop {
         let all = done.monitors.iter_mut();
-        let postponed: Vec<_> = all.filter(|it| it.outcome == ImportOutcome::Postponed).collect();
+        let postponed: Vec<_> =
+            all.filter(|monitor| monitor.outcome == ImportOutcome::Postponed).collect();
         if postponed.is_empty() {
             return Ok(());
         }
 
-        if std::mem::replace(&mut announced, postponed.len()) != postponed.len() {
+        if announced != postponed.len() {
+            announced = postponed.len();
             print_stderr(format_args!("waiting for this member's quota, with {announced} to go"));
         }
         sleep(QUOTA_POLL_INTERVAL);
@@ -330,7 +338,7 @@ fn curl_address(
     global: &GlobalOptions,
     api: &ApiClient,
 ) -> Result<(String, Option<&'static str>), Failure> {
-    let url = global.api.as_deref().and_then(Path::to_str).filter(|it| it.contains("://"));
+    let url = global.api.as_deref().and_then(Path::to_str).filter(|api| api.contains("://"));
     if let Some(url) = url {
         return Ok((format!("http://{}", api::parse_remote("--api", url, None)?.host), None));
     }
@@ -350,10 +358,10 @@ fn curl_address(
 }
 
 fn refuse_two_formats(global: &GlobalOptions, csv: bool) -> Result<(), Failure> {
-    match csv && global.json {
-        true => Err(Failure::usage("--csv and --json exclude each other")),
-        false => Ok(()),
+    if csv && global.json {
+        return Err(Failure::usage("--csv and --json exclude each other"));
     }
+    Ok(())
 }
 
 /// What `status` says about this member's monitors, and whether all is well. `None` if there are

@@ -31,7 +31,7 @@ impl DownMonitors {
             MonitorState::Down if self.0.insert(name.clone()) => {
                 let at = summary.down_since.unwrap_or(Timestamp::from_secs(now));
                 let title = if target.is_empty() { name } else { format!("{name} ({target})") };
-                let reason = reason.map(|it| format!(": {it}")).unwrap_or_default();
+                let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
                 let text = format!("{title} is down since {}{reason}.", date::format_in_words(at));
                 (Event::MonitorDown, at.0 / 1000, text)
             }

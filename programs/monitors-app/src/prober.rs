@@ -42,8 +42,11 @@ async fn try_probe(probe: &Probe) -> StepResult<Outcome> {
     };
     let time = match &probe.check {
         Check::Http { url, keyword, absent, json, statuses, insecure, .. } => {
-            let (keyword, absent) = (keyword.as_deref(), absent.as_deref());
-            let expected = content::Expected { keyword, absent, json: json.as_ref() };
+            let expected = content::Expected {
+                keyword: keyword.as_deref(),
+                absent: absent.as_deref(),
+                json: json.as_ref(),
+            };
             let check = web::WebCheck { expected, statuses, insecure: *insecure, scope, deadline };
             return check.run(url, &probe.headers).await;
         }
@@ -56,7 +59,8 @@ async fn try_probe(probe: &Probe) -> StepResult<Outcome> {
             first_success(&found, deadline, |address| icmp::ping(address, deadline)).await?
         }
         Check::Dns { name, record, server, expect } => {
-            let (record, expect) = (*record, expect.as_deref());
+            let record = *record;
+            let expect = expect.as_deref();
             dns::DnsCheck { name, record, expect, scope, deadline }.run(server.as_ref()).await?
         }
         Check::Job { .. } => return Err(Outcome::Unable(Obstacle::System)),

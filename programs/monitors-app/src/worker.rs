@@ -162,7 +162,8 @@ impl MonitorWorker {
     /// Reports results until the node has taken them. Otherwise it would have an alert sent twice.
     async fn report_results(&self) {
         loop {
-            let (outcomes, deliveries) = (take_batch(&self.outcomes), take_batch(&self.deliveries));
+            let outcomes = take_batch(&self.outcomes);
+            let deliveries = take_batch(&self.deliveries);
             if outcomes.is_empty() && deliveries.is_empty() {
                 self.has_results.wait().await;
                 Timer::after(BATCH_DELAY).await;
@@ -170,7 +171,11 @@ impl MonitorWorker {
             }
             let request = WorkRequest { outcomes, deliveries, ..WorkRequest::default() };
             // A request that the node calls malformed would never be taken.
-            while self.post(request.clone()).await.is_err_and(|it| it.exit() != Exit::Usage) {
+            while self
+                .post(request.clone())
+                .await
+                .is_err_and(|failure| failure.exit() != Exit::Usage)
+            {
                 Timer::after(RETRY_DELAY).await;
             }
         }

@@ -76,8 +76,8 @@ impl Account {
             return Ok(());
         }
         let rows = state.range_in(Table::Accounts, &[ACCOUNT_PREFIX], &[ACCOUNT_PREFIX + 1])?;
-        let accounts =
-            rows.map(|row| row.and_then(|(key, it)| Ok((key[1..].to_vec(), decode(it)?))));
+        let accounts = rows
+            .map(|row| row.and_then(|(key, account)| Ok((key[1..].to_vec(), decode(account)?))));
         for (other, mut account) in accounts.collect::<Result<Vec<(_, Account)>, Fault>>()? {
             if other != member.as_bytes() && account.stored > 0 {
                 let left = u128::from(account.stored) * u128::from(state.bytes());

@@ -16,7 +16,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use hypernode_spaces::batch::Entry;
-use hypernode_spaces::encoding::StateRoot;
 use hypernode_spaces::phase::Phase;
 use smol::Timer;
 use smol::channel::{self, Sender};
@@ -26,7 +25,7 @@ use crate::executor::{ExecutorInput, ReplySender};
 use crate::http::unavailable;
 use crate::log::{Log, Outlook, Snapshot};
 use crate::machine::ROOT_REQUEST_GAP_MS_MIN;
-use crate::progress::{Progress, RootComparison, SharedProgress};
+use crate::progress::{Progress, SharedProgress};
 use crate::{database, snapshot};
 
 /// The least time between two looks at the key space. One that does not change is not looked at.
@@ -50,10 +49,11 @@ impl<L: Log> StateChecker<'_, L> {
     }
 
     async fn report_status(&self) {
-        let (mut reported, mut repeat) = (None, Timer::after(REPORT_INTERVAL));
+        let mut reported = None;
+        let mut repeat = Timer::after(REPORT_INTERVAL);
         loop {
             let change = self.shared.next_change();
-            let report = self.shared.with_quietly(|it| it.report());
+            let report = self.shared.with_quietly(|progress| progress.report());
             let status = Some((report.phase, report.agreement.clone()));
             if status != reported {
                 let Ok(outlook) = self.log.report(&report).await else {
@@ -77,7 +77,7 @@ impl<L: Log> StateChecker<'_, L> {
     }
 
     fn take_outlook(&self, outlook: Outlook) {
-        let agreed: Vec<u64> = outlook.snapshots.iter().map(|it| it.height).collect();
+        let agreed: Vec<u64> = outlook.snapshots.iter().map(|snapshot| snapshot.height).collect();
         // A snapshot that cannot be deleted only wastes disk space.
         let _ = snapshot::delete_old(self.dir, &agreed);
         if outlook.voters != self.network_info.borrow().voters {
@@ -90,19 +90,24 @@ impl<L: Log> StateChecker<'_, L> {
     async fn request_state_roots(&self) {
         // Members wait for different times, so that usually only one of them writes the mark.
         let jitter = u64::from(getrandom::u32().unwrap_or_default() % 256);
-        let (mut waited_ms, mut marked) = (0, None);
+        let mut waited_ms = 0;
+        let mut marked = None;
         loop {
             sleep(TICK_MS).await;
             let change = self.shared.next_change();
-            let (is_due, last) = self.shared.with_quietly(|it| {
-                let is_due = it.has_calls_since_mark && it.report.phase == Phase::Running;
-                (is_due, it.comparisons.back().map(|it| it.height))
+            let (is_due, last) = self.shared.with_quietly(|progress| {
+                let is_due =
+                    progress.has_calls_since_mark && progress.report.phase == Phase::Running;
+                (is_due, progress.comparisons.back().map(|comparison| comparison.height))
             });
-            waited_ms = if is_due && last == std::mem::replace(&mut marked, last) {
-                waited_ms + TICK_MS
+            if !is_due {
+                waited_ms = 0;
+            } else if last == marked {
+                waited_ms += TICK_MS;
             } else {
-                0
-            };
+                marked = last;
+                waited_ms = 0;
+            }
             let beat_ms = self.network_info.borrow().beat_ms.max(ROOT_REQUEST_GAP_MS_MIN);
             if waited_ms > beat_ms + beat_ms * jitter / 1024
                 && !self.network_info.borrow().voters.is_empty()
@@ -120,17 +125,25 @@ impl<L: Log> StateChecker<'_, L> {
         loop {
             sleep(TICK_MS).await;
             let change = self.shared.next_change();
-            let unwritten = self.shared.with_quietly(|it| {
-                let mut pending = it.comparisons.iter().filter(|it| !it.is_own_root_published);
-                pending.find_map(|it| Some((it.height, it.own_root?)))
+            let unwritten = self.shared.with_quietly(|progress| {
+                let mut pending = progress
+                    .comparisons
+                    .iter()
+                    .filter(|comparison| !comparison.is_own_root_published);
+                pending.find_map(|comparison| Some((comparison.height, comparison.own_root?)))
             });
             if let Some((height, root)) = unwritten {
                 // The write fails on a node that is not a member, which still compares the roots.
                 self.write(Entry::Root(height, root)).await;
-                self.shared
-                    .with(|it| it.comparison_at(height).map(|it| it.is_own_root_published = true));
+                self.shared.with(|progress| {
+                    if let Some(comparison) = progress.comparison_at(height) {
+                        comparison.is_own_root_published = true;
+                    }
+                });
             }
-            if let Some(height) = self.shared.with_quietly(|it| self.divergence_height(it)) {
+            if let Some(height) =
+                self.shared.with_quietly(|progress| self.divergence_height(progress))
+            {
                 let noted = database::mark_diverged(self.dir, height)
                     .map_or("", |()| ", and is dropped at the next start");
                 let why = format!(
@@ -139,7 +152,8 @@ impl<L: Log> StateChecker<'_, L> {
                 // The executor may have ended already.
                 let _ = self.executor_inputs.send(ExecutorInput::Stop(why)).await;
             }
-            if let Some(snapshot) = self.shared.with_quietly(|it| self.take_confirmed_snapshot(it))
+            if let Some(snapshot) =
+                self.shared.with_quietly(|progress| self.take_confirmed_snapshot(progress))
             {
                 let announced = match snapshot::confirm(self.dir, snapshot.height) {
                     Ok(()) => self.log.hold(&snapshot).await,
@@ -160,22 +174,27 @@ impl<L: Log> StateChecker<'_, L> {
     fn divergence_height(&self, progress: &Progress) -> Option<u64> {
         let voters = &self.network_info.borrow().voters;
         let total: u64 = voters.values().sum();
-        let outvotes = |it: &RootComparison, root: &StateRoot| {
-            it.own_root.is_some_and(|own| own != *root) && 3 * it.weight_of(root, voters) > total
-        };
-        let diverges =
-            |it: &&RootComparison| it.roots_by_member.values().any(|root| outvotes(it, root));
-        progress.comparisons.iter().find(diverges).map(|it| it.height)
+        let diverged = progress.comparisons.iter().find(|comparison| {
+            let Some(own) = comparison.own_root else { return false };
+            let mut roots = comparison.roots_by_member.values();
+            roots.any(|root| *root != own && 3 * comparison.weight_of(root, voters) > total)
+        })?;
+        Some(diverged.height)
     }
 
     /// Removes and returns a snapshot of ours whose root over two thirds of the weight share.
     fn take_confirmed_snapshot(&self, progress: &mut Progress) -> Option<Snapshot> {
         let outlook = self.network_info.borrow();
         let total = outlook.members_weight?;
-        let is_shared = |it: &&mut RootComparison| {
-            it.own_root.is_some_and(|own| 3 * it.weight_of(&own, &outlook.voters) > 2 * total)
-        };
-        progress.comparisons.iter_mut().filter(is_shared).find_map(|it| it.snapshot.take())
+        for comparison in &mut progress.comparisons {
+            if let Some(own) = comparison.own_root
+                && 3 * comparison.weight_of(&own, &outlook.voters) > 2 * total
+                && let Some(snapshot) = comparison.snapshot.take()
+            {
+                return Some(snapshot);
+            }
+        }
+        None
     }
 
     /// Writes an entry, and waits until it has run, has failed, or a minute has passed.

@@ -126,9 +126,10 @@ impl SimulationSettings {
 impl Head {
     /// The tables that the state root covers, in the order in which they are hashed.
     pub(crate) fn hashed_tables(&self) -> &'static [Table] {
-        match self.is_switched {
-            true => &[Table::Ranges, Table::Rows, Table::Accounts],
-            false => &[Table::Ranges, Table::Rows],
+        if self.is_switched {
+            &[Table::Ranges, Table::Rows, Table::Accounts]
+        } else {
+            &[Table::Ranges, Table::Rows]
         }
     }
 }
@@ -190,29 +191,33 @@ impl Database {
     /// The head of the last finished transaction.
     fn head(&self, txn: &RoTxn<'_>) -> Result<Option<Head>, Fault> {
         let head: Option<Head> = self.meta.get(txn, HEAD_KEY)?.map(decode).transpose()?;
-        let Some(cursor) = self.meta.get(txn, LEGACY_CURSOR_KEY)?.filter(|it| !it.is_empty())
-        else {
+        let cursor = self.meta.get(txn, LEGACY_CURSOR_KEY)?.unwrap_or_default();
+        if cursor.is_empty() {
             return Ok(head);
-        };
+        }
         // Release 0.2.0 may have moved the cursor since we wrote the head.
-        let cursor = postcard::from_bytes(cursor).unwrap_or_default();
-        Ok(head.filter(|it| it.cursor == cursor).or(Some(Head { cursor, ..Head::default() })))
+        let cursor: Cursor = postcard::from_bytes(cursor).unwrap_or_default();
+        match head {
+            Some(head) if head.cursor == cursor => Ok(Some(head)),
+            _ => Ok(Some(Head { cursor, ..Head::default() })),
+        }
     }
 
     /// Replaces the file by a copy without free pages. After success this value still uses the old
     /// file, so drop all its clones and open the database again. After a failure it stays valid.
     pub(crate) fn replace_with_compact_copy(&self) -> Result<(), Fault> {
         let path = self.dir.join(DEFRAGMENTED_FILE);
-        let replace = || {
-            let mut options = File::options();
-            let mut copy =
-                options.write(true).create(true).truncate(true).mode(0o600).open(&path)?;
-            self.env.copy_to_file(&mut copy, CompactionOption::Enabled)?;
-            copy.sync_all()?;
-            Ok(fs::rename(&path, self.dir.join(DATA_FILE))?)
-        };
-        // If the rename is lost in a power cut, the old file has an older state, which is valid too.
-        replace().inspect_err(|_| _ = fs::remove_file(&path))
+        // If the rename is lost in a power cut, the old file has an older state, which is valid
+        // too.
+        self.copy_and_rename(&path).inspect_err(|_| _ = fs::remove_file(&path))
+    }
+
+    fn copy_and_rename(&self, path: &Path) -> Result<(), Fault> {
+        let mut options = File::options();
+        let mut copy = options.write(true).create(true).truncate(true).mode(0o600).open(path)?;
+        self.env.copy_to_file(&mut copy, CompactionOption::Enabled)?;
+        copy.sync_all()?;
+        Ok(fs::rename(path, self.dir.join(DATA_FILE))?)
     }
 
     pub(crate) fn table(&self, table: Table) -> RawTable {

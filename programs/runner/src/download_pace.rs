@@ -40,8 +40,9 @@ impl DownloadPace {
     /// Ends a pass in which no member has delivered. Returns whether one was only too slow, so that
     /// another pass with the lowered rate may succeed.
     pub(crate) fn lower_after_pass(&mut self) -> bool {
-        let best = self.best_slow_rate.take();
-        best.inspect(|rate| self.demanded_rate = (rate / 2).max(1)).is_some()
+        let Some(rate) = self.best_slow_rate.take() else { return false };
+        self.demanded_rate = (rate / 2).max(1);
+        true
     }
 }
 

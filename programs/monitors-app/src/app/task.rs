@@ -38,12 +38,14 @@ pub(crate) struct MonitorTask {
 
 impl MonitorTask {
     pub(super) fn spawn(app: Rc<MonitorsApp>, context: &AppContext) -> Task<()> {
-        let (handle, frames) = (Rc::clone(&context.handle), context.frames.clone());
+        let handle = Rc::clone(&context.handle);
+        let frames = context.frames.clone();
         let mut task = MonitorTask { next_write: handle.now().mono, app, handle, frames };
         context.executor.spawn(async move {
             while let Some(host) = task.load().await {
                 task.app.host.replace(Some(host));
-                let (app, handle) = (Rc::clone(&task.app), Rc::clone(&task.handle));
+                let app = Rc::clone(&task.app);
+                let handle = Rc::clone(&task.handle);
                 smol::future::or(task.run_until_reload(), place_late_names(&app, &handle)).await;
                 task.app.close(task.handle.now());
             }
@@ -74,7 +76,8 @@ impl MonitorTask {
     }
 
     async fn run_until_reload(&mut self) {
-        let (app, handle) = (Rc::clone(&self.app), Rc::clone(&self.handle));
+        let app = Rc::clone(&self.app);
+        let handle = Rc::clone(&self.handle);
         let read_slice = || Some(app.host().ok()?.read_chain(&handle.engine()));
         loop {
             while handle.throttle(read_slice).await == Some(ReadProgress::More) {}
@@ -87,7 +90,8 @@ impl MonitorTask {
             self.write_incidents().await;
             let earliest = handle.now().mono.plus(STEP_GAP_MS);
             smol::future::or(async { _ = app.has_input.1.recv().await }, tick).await;
-            if let left_ms @ 1.. = earliest.since(handle.now().mono) {
+            let left_ms = earliest.since(handle.now().mono);
+            if left_ms > 0 {
                 Timer::after(Duration::from_millis(left_ms)).await;
             }
         }
@@ -95,14 +99,17 @@ impl MonitorTask {
 
     /// Steps the machine, and returns its frames. `None` if it has to be loaded anew.
     fn step(&mut self) -> Option<Vec<(PeerId, Vec<u8>)>> {
-        let (app, handle) = (Rc::clone(&self.app), Rc::clone(&self.handle));
-        let (engine, now) = (handle.engine(), handle.now());
+        let app = Rc::clone(&self.app);
+        let handle = Rc::clone(&self.handle);
+        let engine = handle.engine();
+        let now = handle.now();
         let (Ok(mut host), Ok(node)) = (app.host(), engine.node()) else {
             return Some(Vec::new());
         };
         if host.needs_reload(node) {
             return None;
         }
+
         let (void_until, cleared_until) = engine.line.probe_limits(now);
         let line = Line {
             is_down: engine.line.state() == LineState::Down,
@@ -114,6 +121,7 @@ impl MonitorTask {
         let zone_of = |owner: &PublicKey| handle.settings.zone_of(node, owner);
         let frames =
             host.step(now, node, line, &zone_of, handle.settings.configured.probes_for_others);
+
         let has_work = host.machine.needs_worker();
         let lacks_worker = has_work && host.worker.needs_fallback(now.mono);
         handle.alert_service.demand(lacks_worker);
@@ -130,10 +138,13 @@ impl MonitorTask {
 
     /// Writes the next record of incidents. If the core refuses it, the reports wait in the state.
     async fn write_incidents(&mut self) {
-        let (handle, now) = (&self.handle, self.handle.now().mono);
-        let next = self.app.host().ok().and_then(|it| it.machine.next_incident_record());
-        let Some((text, count)) = next.filter(|_| now >= self.next_write) else { return };
-        match (write_record(&handle.context, text).await, self.app.host()) {
+        let now = self.handle.now().mono;
+        if now < self.next_write {
+            return;
+        }
+        let next = self.app.host().ok().and_then(|host| host.machine.next_incident_record());
+        let Some((text, count)) = next else { return };
+        match (write_record(&self.handle.context, text).await, self.app.host()) {
             (Ok(_), Ok(mut host)) => host.machine.on_reports_written(count),
             _ => self.next_write = now.plus(WRITE_RETRY_MS),
         }

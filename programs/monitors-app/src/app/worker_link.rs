@@ -80,7 +80,10 @@ impl WorkerLink {
 
     /// Takes all work, if there is any.
     pub(crate) fn take(&mut self) -> Option<Work> {
-        (!self.is_empty()).then(|| std::mem::take(&mut self.waiting))
+        if self.is_empty() {
+            return None;
+        }
+        Some(std::mem::take(&mut self.waiting))
     }
 
     fn is_empty(&self) -> bool {

@@ -5,8 +5,7 @@ use hypernode_core::types::clock::{DAY_MS, Timestamp};
 use hypernode_core::types::text::plain;
 use hypernode_monitors::definition::{Check, Timing};
 use hypernode_monitors::document::{
-    HomeDocument, ImportOutcome, ImportedMonitor, MonitorDocument, MonitorState, MonitorsDocument,
-    PeriodDocument,
+    ImportOutcome, ImportedMonitor, MonitorDocument, MonitorState, MonitorsDocument, PeriodDocument,
 };
 use hypernode_monitors::notation::format_statuses;
 use hypernode_monitors::probe::Problem;
@@ -44,12 +43,14 @@ pub(super) fn headline(monitor: &MonitorDocument, now: Timestamp) -> String {
 
 /// Whether the target is up, and why or from where.
 pub(super) fn state_sentence(monitor: &MonitorDocument) -> String {
-    let (name, reason) = (&monitor.summary.name, after_colon(monitor.reason.as_deref()));
+    let name = &monitor.summary.name;
+    let reason = after_colon(monitor.reason.as_deref());
     let agreeing = monitor.homes.iter().filter(|home| home.state == monitor.summary.state);
     match monitor.summary.state {
         MonitorState::Up => {
-            let time = |home: &HomeDocument| Some(format!("{} {} ms", home.member, home.time_ms?));
-            let times = agreeing.filter_map(time).collect::<Vec<_>>().join(", ");
+            let times =
+                agreeing.filter_map(|home| Some(format!("{} {} ms", home.member, home.time_ms?)));
+            let times = times.collect::<Vec<_>>().join(", ");
             format!("{name} is up{}.", after_colon(Some(&times)))
         }
         MonitorState::Down => {
@@ -94,8 +95,11 @@ pub(super) fn details(monitor: &MonitorDocument) -> String {
     for (label, periods) in [("24 hours", &summary.hours), ("30 days", &summary.days)] {
         lines.extend(percent_up(periods).map(|percent| (label, format!("{percent} % up"))));
     }
-    if let Some(probes) = summary.probes.as_ref().filter(|it| !it.is_empty()) {
-        let marks: String = probes.iter().map(|it| if it.1 { '+' } else { 'x' }).collect();
+    if let Some(probes) = &summary.probes
+        && !probes.is_empty()
+    {
+        let marks: String =
+            probes.iter().map(|(_, is_up)| if *is_up { '+' } else { 'x' }).collect();
         lines.push(("last results", format!("{marks} (+ up, x down)")));
     }
 
@@ -107,14 +111,17 @@ pub(super) fn details(monitor: &MonitorDocument) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
-fn timing_settings(timing: &Timing) -> Vec<(&'static str, String)> {
-    let after = |seconds| match seconds {
+fn describe_wait(seconds: u32) -> String {
+    match seconds {
         0 => "at once".to_owned(),
         _ => format!("after {}", format_period(seconds)),
-    };
+    }
+}
+
+fn timing_settings(timing: &Timing) -> Vec<(&'static str, String)> {
     let settings = [
-        ("alarm", timing.down_after_seconds.map(after)),
-        ("all-clear", timing.up_after_seconds.map(after)),
+        ("alarm", timing.down_after_seconds.map(describe_wait)),
+        ("all-clear", timing.up_after_seconds.map(describe_wait)),
         ("maintenance", timing.maintenance.as_ref().map(ToString::to_string)),
         ("time zone", timing.time_zone.clone()),
     ];
@@ -160,7 +167,9 @@ fn check_settings(check: &Check) -> Vec<(&'static str, String)> {
             lines.extend(keyword.clone().map(|keyword| ("keyword", keyword)));
             lines.extend(absent.clone().map(|keyword| ("absent", keyword)));
             lines.extend(json.as_ref().map(|value| ("JSON value", value.to_string())));
-            lines.extend(has_headers.then(|| ("headers", "set, and kept secret".to_owned())));
+            if *has_headers {
+                lines.push(("headers", "set, and kept secret".to_owned()));
+            }
 
             if url.starts_with("https:") {
                 let trust = if *insecure { "any is accepted" } else { "checked" };
@@ -185,13 +194,17 @@ fn check_settings(check: &Check) -> Vec<(&'static str, String)> {
 
 /// Counts this member's monitors by state, and says whether all is well. `None` if it has none.
 pub(super) fn count_own(all: &MonitorsDocument) -> Option<(String, bool)> {
-    let own = || all.monitors.iter().filter(|it| it.own).map(|it| &it.summary);
-    own().next()?;
+    let own: Vec<_> =
+        all.monitors.iter().filter(|monitor| monitor.own).map(|monitor| &monitor.summary).collect();
+    if own.is_empty() {
+        return None;
+    }
 
     let mut parts = Vec::new();
     for state in [MonitorState::Down, MonitorState::Up, MonitorState::Unknown, MonitorState::Paused]
     {
-        let names: Vec<&str> = own().filter(|it| it.state == state).map(|it| &*it.name).collect();
+        let in_state = own.iter().filter(|monitor| monitor.state == state);
+        let names: Vec<&str> = in_state.map(|monitor| &*monitor.name).collect();
         match (state, names.len()) {
             (_, 0) => {}
             (MonitorState::Down, count @ ..=DOWN_NAMES_MAX) => {
@@ -201,9 +214,10 @@ pub(super) fn count_own(all: &MonitorsDocument) -> Option<(String, bool)> {
         }
     }
 
-    let lacks_prober = !all.is_probing && own().any(|it| it.state != MonitorState::Paused);
+    let lacks_prober =
+        !all.is_probing && own.iter().any(|monitor| monitor.state != MonitorState::Paused);
     let note = if lacks_prober { "; nothing probes on this board" } else { "" };
-    let is_well = !lacks_prober && own().all(|it| it.state != MonitorState::Down);
+    let is_well = !lacks_prober && own.iter().all(|monitor| monitor.state != MonitorState::Down);
     Some((parts.join(", ") + note, is_well))
 }
 
@@ -227,7 +241,9 @@ pub(super) fn format_period(seconds: u32) -> String {
 }
 
 fn after_colon(text: Option<&str>) -> String {
-    text.filter(|it| !it.is_empty()).map(|it| format!(": {}", plain(it))).unwrap_or_default()
+    text.filter(|text| !text.is_empty())
+        .map(|text| format!(": {}", plain(text)))
+        .unwrap_or_default()
 }
 
 #[cfg(test)]

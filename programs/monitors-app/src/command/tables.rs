@@ -92,9 +92,12 @@ pub(super) fn incidents_csv(monitor: &MonitorSummary) -> String {
 
 /// The median of the homes' last times, while the target is up.
 fn median_time_ms(monitor: &MonitorDocument) -> Option<u32> {
+    if monitor.summary.state != MonitorState::Up {
+        return None;
+    }
     let mut times: Vec<u32> = monitor.homes.iter().filter_map(|home| home.time_ms).collect();
     times.sort();
-    times.get(times.len() / 2).copied().filter(|_| monitor.summary.state == MonitorState::Up)
+    times.get(times.len() / 2).copied()
 }
 
 fn or_dash(cell: Option<String>) -> String {

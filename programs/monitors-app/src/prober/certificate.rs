@@ -25,11 +25,7 @@ pub(super) struct Certificate {
 impl Certificate {
     /// Reads the chain in curl's report.
     pub(super) fn parse_chain(report: &str) -> Vec<Certificate> {
-        let dates = |name: &'static str| {
-            let fields = report.lines().filter_map(|line| line.split_once(':'));
-            fields.filter(move |it| it.0.eq_ignore_ascii_case(name)).map(|it| parse_date(it.1))
-        };
-        let chain = dates("start date").zip(dates("expire date")).enumerate();
+        let chain = dates(report, "start date").zip(dates(report, "expire date")).enumerate();
         let chain = chain.filter_map(|(position, (starts, ends))| {
             Some(Certificate {
                 starts: starts.unwrap_or_default(),
@@ -44,7 +40,7 @@ impl Certificate {
     /// so, renews a leaf with a third of its life left, and an intermediate with a fifth.
     fn awaits_renewal(&self, now: Timestamp) -> bool {
         let lifetime = self.ends.since(self.starts);
-        AUTOMATIC_LIFETIMES_MS.iter().any(|it| it.contains(&lifetime))
+        AUTOMATIC_LIFETIMES_MS.iter().any(|lifetimes| lifetimes.contains(&lifetime))
             && self.ends.since(now) > lifetime / if self.is_leaf { 4 } else { 8 }
     }
 }
@@ -53,14 +49,26 @@ impl Certificate {
 /// late, since its owner would be warned from its first minute.
 pub(super) fn first_end(certificates: &[Certificate], now: Timestamp) -> Option<Timestamp> {
     // Servers often send an expired intermediate that no client needs.
-    let needed = certificates.iter().filter(|it| it.is_leaf || it.ends > now);
-    needed.min_by_key(|it| it.ends).filter(|it| !it.awaits_renewal(now)).map(|it| it.ends)
+    let needed =
+        certificates.iter().filter(|certificate| certificate.is_leaf || certificate.ends > now);
+    needed
+        .min_by_key(|certificate| certificate.ends)
+        .filter(|certificate| !certificate.awaits_renewal(now))
+        .map(|certificate| certificate.ends)
+}
+
+/// The date in each line of the report that has this name.
+fn dates(report: &str, name: &str) -> impl Iterator<Item = Option<Timestamp>> {
+    let fields = report.lines().filter_map(|line| line.split_once(':'));
+    fields.filter(move |(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, text)| parse_date(text))
 }
 
 /// Parses a date as curl prints it with OpenSSL, or with its other TLS libraries.
 fn parse_date(text: &str) -> Option<Timestamp> {
-    let parse = |form| DateTime::strptime(form, text.trim());
-    date::timestamp(parse("%b %d %T %Y GMT").or_else(|_| parse("%F %T GMT")).ok()?)
+    let text = text.trim();
+    let time = DateTime::strptime("%b %d %T %Y GMT", text)
+        .or_else(|_| DateTime::strptime("%F %T GMT", text));
+    date::timestamp(time.ok()?)
 }
 
 #[cfg(test)]

@@ -88,7 +88,7 @@ impl<'a> BodyReader<'a> {
         let Expected { keyword, absent, .. } = self.expected;
         let is_decided =
             self.has_keyword || self.has_unwanted_keyword || keyword.or(absent).is_none();
-        let refresh = refresh.or(self.findings.refresh).filter(|_| !is_decided);
+        let refresh = if is_decided { None } else { refresh.or(self.findings.refresh) };
         BodyFindings { problem, refresh, ..self.findings }
     }
 
@@ -107,23 +107,29 @@ impl<'a> BodyReader<'a> {
             let shown = shown_text(&source);
             let has =
                 |keyword: &str| source.contains(keyword) || shown.contains(&fold_spaces(keyword));
-            self.has_keyword |= self.expected.keyword.take_if(|it| has(it)).is_some();
+            if self.expected.keyword.is_some_and(has) {
+                self.expected.keyword = None;
+                self.has_keyword = true;
+            }
             self.has_unwanted_keyword |= self.expected.absent.is_some_and(has);
         }
     }
 
     /// Reads what the first block says about the page.
     fn read_declarations(&mut self) {
-        self.encoding = Encoding::for_bom(&self.block).map(|it| it.0).or(self.encoding);
+        if let Some((encoding, _)) = Encoding::for_bom(&self.block) {
+            self.encoding = Some(encoding);
+        }
         let text = String::from_utf8_lossy(&self.block);
         // What follows is for browsers without JavaScript, and often leads to an error page.
-        for tag in text.split('<').take_while(|it| !it.starts_with("noscript")) {
+        for tag in text.split('<').take_while(|tag| !tag.starts_with("noscript")) {
             let tag = tag.split('>').next().unwrap_or_default();
             let name = tag.get(..4).unwrap_or_default();
             if name.eq_ignore_ascii_case("meta") || name == "?xml" {
                 self.encoding = self.encoding.or_else(|| named_encoding(tag));
-                self.findings.refresh =
-                    self.findings.refresh.take().or_else(|| refresh_target(tag));
+                if self.findings.refresh.is_none() {
+                    self.findings.refresh = refresh_target(tag);
+                }
             }
         }
     }
@@ -135,14 +141,17 @@ impl<'a> BodyReader<'a> {
         let (text, ..) = self.encoding.unwrap_or(UTF_8).decode(&self.json);
         let answer: Value = serde_json::from_str(&text).map_err(|_| Problem::NotJson)?;
         let found = answer.pointer(&wanted.pointer).ok_or(Problem::JsonMissing)?;
-        let is_equal = |typed: Value| {
-            let has_fraction = typed.is_f64() || found.is_f64();
-            typed == *found || has_fraction && typed.as_f64() == found.as_f64()
-        };
         let matches = found.as_str() == Some(&wanted.equals)
-            || serde_json::from_str(&wanted.equals).is_ok_and(is_equal);
-        matches.then_some(()).ok_or(Problem::JsonDiffers)
+            || serde_json::from_str::<Value>(&wanted.equals)
+                .is_ok_and(|typed| is_same_value(&typed, found));
+        if matches { Ok(()) } else { Err(Problem::JsonDiffers) }
     }
+}
+
+/// Whether two values are equal, where `1` equals `1.0`.
+fn is_same_value(typed: &Value, found: &Value) -> bool {
+    let has_fraction = typed.is_f64() || found.is_f64();
+    typed == found || has_fraction && typed.as_f64() == found.as_f64()
 }
 
 /// The encoding that a `Content-Type` or a tag names.
@@ -153,7 +162,9 @@ fn named_encoding(text: &str) -> Option<&'static Encoding> {
 
 /// The target of a `<meta http-equiv="refresh">`.
 fn refresh_target(tag: &str) -> Option<String> {
-    parameter(tag, "http-equiv=").filter(|it| it.eq_ignore_ascii_case("refresh"))?;
+    if !parameter(tag, "http-equiv=")?.eq_ignore_ascii_case("refresh") {
+        return None;
+    }
     let start = tag.to_ascii_lowercase().find("content=")? + "content=".len();
     parse_refresh(&html_escape::decode_html_entities(&tag[start..]))
 }
@@ -161,13 +172,16 @@ fn refresh_target(tag: &str) -> Option<String> {
 /// The target in a value such as `0; url=/start`. A refresh after a longer wait is a logout.
 pub(super) fn parse_refresh(value: &str) -> Option<String> {
     let seconds: u8 = parameter(value, "")?.split([';', ',', '.']).next()?.parse().ok()?;
-    parameter(value, "url=").filter(|_| seconds <= 5).map(str::to_owned)
+    if seconds > 5 {
+        return None;
+    }
+    parameter(value, "url=").map(str::to_owned)
 }
 
 /// What follows `name`, which is in lower case, up to a blank or a quote.
 fn parameter<'a>(text: &'a str, name: &str) -> Option<&'a str> {
     let start = text.to_ascii_lowercase().find(name)? + name.len();
-    text[start..].split(['"', '\'', ' ']).find(|it| !it.is_empty())
+    text[start..].split(['"', '\'', ' ']).find(|word| !word.is_empty())
 }
 
 /// HTML without its tags and character references.
@@ -176,9 +190,9 @@ fn shown_text(html: &str) -> String {
     let mut text = parts.next().unwrap_or_default().to_owned();
     for part in parts {
         let (tag, after) = part.split_once('>').unwrap_or(("", part));
-        let name = tag.split([' ', '/']).find(|it| !it.is_empty()).unwrap_or_default();
+        let name = tag.split([' ', '/']).find(|word| !word.is_empty()).unwrap_or_default();
         let breaks = ["br", "dd", "div", "li", "p", "td", "th"];
-        if breaks.iter().any(|it| it.eq_ignore_ascii_case(name)) {
+        if breaks.iter().any(|element| element.eq_ignore_ascii_case(name)) {
             text.push(' ');
         }
         text += after;
@@ -189,7 +203,7 @@ fn shown_text(html: &str) -> String {
 /// Makes each run of white space one blank, and drops soft hyphens.
 fn fold_spaces(text: &str) -> String {
     let mut folded = String::with_capacity(text.len());
-    for character in text.chars().filter(|it| *it != '\u{ad}') {
+    for character in text.chars().filter(|character| *character != '\u{ad}') {
         if !character.is_whitespace() {
             folded.push(character);
         } else if !folded.ends_with(' ') {

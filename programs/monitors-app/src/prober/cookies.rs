@@ -24,7 +24,7 @@ impl CookieJar {
     /// Applies a `Set-Cookie` header of the answer from `url`.
     pub(super) fn set(&mut self, url: &Url, header: &str, now: Timestamp) {
         let Some(new) = Cookie::parse(url, header) else { return };
-        self.0.retain(|it| it.identity() != new.identity());
+        self.0.retain(|cookie| cookie.identity() != new.identity());
         let bytes: usize = self.0.iter().chain([&new]).map(Cookie::bytes).sum();
         if bytes <= COOKIE_BYTES_MAX && !has_expired(header, now) {
             self.0.push(new);
@@ -33,8 +33,11 @@ impl CookieJar {
 
     /// Adds the cookies for `url` to a request's headers, which may have only one `Cookie`.
     pub(super) fn add_to(&self, url: &Url, headers: &mut Vec<String>) {
-        for Cookie { name, value, .. } in self.0.iter().filter(|it| it.is_for(url)) {
-            match headers.iter_mut().find(|it| it.to_ascii_lowercase().starts_with("cookie:")) {
+        for Cookie { name, value, .. } in self.0.iter().filter(|cookie| cookie.is_for(url)) {
+            match headers
+                .iter_mut()
+                .find(|header| header.to_ascii_lowercase().starts_with("cookie:"))
+            {
                 Some(header) => *header += &format!("; {name}={value}"),
                 None => headers.push(format!("Cookie: {name}={value}")),
             }
@@ -45,9 +48,9 @@ impl CookieJar {
 impl Cookie {
     fn parse(url: &Url, header: &str) -> Option<Cookie> {
         let (name, value) = header.split(';').next()?.split_once('=')?;
-        let domain = attribute(header, "domain").filter(|it| !it.is_empty());
+        let domain = attribute(header, "domain").filter(|domain| !domain.is_empty());
         let directory = url.path().rsplit_once('/')?.0;
-        let path = attribute(header, "path").filter(|it| it.starts_with('/'));
+        let path = attribute(header, "path").filter(|path| path.starts_with('/'));
         let cookie = Cookie {
             name: name.trim().to_owned(),
             value: value.trim().to_owned(),
@@ -68,32 +71,35 @@ impl Cookie {
     }
 
     fn is_for_host(&self, url: &Url) -> bool {
-        let subdomain = url.domain().and_then(|it| it.strip_suffix(&self.domain));
+        let subdomain = url.domain().and_then(|domain| domain.strip_suffix(&self.domain));
         url.host_str() == Some(&self.domain)
-            || self.includes_subdomains && subdomain.is_some_and(|it| it.ends_with('.'))
+            || self.includes_subdomains
+                && subdomain.is_some_and(|subdomain| subdomain.ends_with('.'))
     }
 
     fn is_for(&self, url: &Url) -> bool {
         let rest = url.path().strip_prefix(&self.path);
         self.is_for_host(url)
-            && rest.is_some_and(|it| it.is_empty() || it.starts_with('/'))
+            && rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
             && (!self.is_secure || url.scheme() == "https")
     }
 }
 
 /// Whether a header deletes its cookie.
 fn has_expired(header: &str, now: Timestamp) -> bool {
-    let by_age = attribute(header, "max-age").and_then(|it| Some(it.parse::<i64>().ok()? <= 0));
-    let by_date = || {
-        let date = attribute(header, "expires")?.replace('-', " ");
-        let end = DateTimeParser::new().relaxed_weekday(true).parse_timestamp(date).ok()?;
-        Some(Timestamp::from_secs(end.as_second().try_into().unwrap_or(0)) <= now)
-    };
-    by_age.or_else(by_date).unwrap_or(false)
+    if let Some(max_age) = attribute(header, "max-age")
+        && let Ok(seconds) = max_age.parse::<i64>()
+    {
+        return seconds <= 0;
+    }
+    let Some(expires) = attribute(header, "expires") else { return false };
+    let parser = DateTimeParser::new().relaxed_weekday(true);
+    let Ok(end) = parser.parse_timestamp(expires.replace('-', " ")) else { return false };
+    Timestamp::from_secs(end.as_second().try_into().unwrap_or(0)) <= now
 }
 
 fn attribute<'a>(header: &'a str, name: &str) -> Option<&'a str> {
-    let mut all = header.split(';').skip(1).map(|it| it.split_once('=').unwrap_or((it, "")));
+    let mut all = header.split(';').skip(1).map(|part| part.split_once('=').unwrap_or((part, "")));
     all.find(|(key, _)| key.trim().eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())
 }
 

@@ -117,14 +117,21 @@ impl CurlRequest<'_> {
         let problem = if is_done { None } else { exit_problem(status.code(), &report)? };
         let is_unfinished = problem == Some(Problem::Timeout) && page.status != 0;
         let is_stream = is_unfinished && page.is_stream();
-        let problem = if is_unfinished { Some(Problem::Stalled) } else { problem };
+        let problem = if is_stream {
+            None
+        } else if is_unfinished {
+            Some(Problem::Stalled)
+        } else {
+            problem
+        };
         let seconds = field(&report, if is_stream { "first" } else { "total" });
-        let time = seconds.and_then(|it| Duration::try_from_secs_f64(it.parse().ok()?).ok());
+        let time =
+            seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds.parse().ok()?).ok());
         Ok(CurlResult {
             page,
-            problem: problem.filter(|_| !is_stream),
+            problem,
             time: time.unwrap_or_default(),
-            remote_ip: field(&report, "ip").and_then(|it| it.parse().ok()),
+            remote_ip: field(&report, "ip").and_then(|ip| ip.parse().ok()),
             certificates: Certificate::parse_chain(&report),
         })
     }
@@ -140,17 +147,23 @@ impl CurlRequest<'_> {
             curl.flag("insecure");
         }
         let port = self.addresses.first().map_or(0, SocketAddr::port);
-        let ips: Vec<String> = self.addresses.iter().map(|it| format_ip(it.ip())).collect();
+        let ips: Vec<String> =
+            self.addresses.iter().map(|address| format_ip(address.ip())).collect();
         // Every host is mapped to our addresses, in case curl reads the URL differently than we do.
         curl.set("connect-to", &format!("::pinned.invalid:{port}"));
         curl.set("resolve", &format!("pinned.invalid:{port}:{}", ips.join(",")));
         curl.set("user-agent", concat!("hypernode/", env!("CARGO_PKG_VERSION"), " (monitor)"));
-        if let Some(file) = (self.url.scheme() == "https").then(single_ca_file).flatten() {
+        if self.url.scheme() == "https"
+            && let Some(file) = single_ca_file()
+        {
             curl.set("capath", CA_DIRECTORY).set("cacert", &file);
         }
         for header in self.headers {
             // A line end in a target's cookie would start another header.
-            curl.set("header", &header.replace(|it: char| it.is_ascii_control(), " "));
+            curl.set(
+                "header",
+                &header.replace(|character: char| character.is_ascii_control(), " "),
+            );
         }
         curl.spawn()
     }
@@ -159,7 +172,7 @@ impl CurlRequest<'_> {
 impl PageFindings {
     /// Whether the answer works although it never ends. A feed may have no event for a long time.
     fn is_stream(&self) -> bool {
-        STREAM_TYPES.iter().any(|it| self.content_type.starts_with(it))
+        STREAM_TYPES.iter().any(|start| self.content_type.starts_with(start))
             && !self.has_content_length
             && (self.body.bytes > 0 || self.content_type.starts_with(EVENT_STREAM))
     }
@@ -196,11 +209,13 @@ impl PageFindings {
     }
 
     async fn read_head(answer: &mut (impl AsyncBufRead + Unpin)) -> io::Result<PageFindings> {
-        let (mut page, mut status, mut bytes) = (PageFindings::default(), None, Vec::new());
+        let mut page = PageFindings::default();
+        let mut status = None;
+        let mut bytes = Vec::new();
         while answer.read_until(b'\n', &mut bytes).await? > 0 {
             let line = String::from_utf8_lossy(&bytes);
             let status = *status.get_or_insert_with(|| {
-                line.split_whitespace().nth(1).and_then(|it| it.parse().ok()).unwrap_or(0)
+                line.split_whitespace().nth(1).and_then(|word| word.parse().ok()).unwrap_or(0)
             });
             if line.starts_with(['\r', '\n']) {
                 return Ok(PageFindings { status, ..page });
@@ -216,8 +231,9 @@ impl PageFindings {
             if let Some(value) = field(&line, "content-type") {
                 page.content_type = value.to_ascii_lowercase();
             }
-            page.has_unknown_compression |= field(&line, "content-encoding")
-                .is_some_and(|value| !COMPRESSIONS.iter().any(|it| value.contains(it)));
+            page.has_unknown_compression |= field(&line, "content-encoding").is_some_and(|value| {
+                !COMPRESSIONS.iter().any(|compression| value.contains(compression))
+            });
             page.has_content_length |= field(&line, "content-length").is_some();
             page.is_framed |=
                 line.starts_with("HTTP/2") || field(&line, "transfer-encoding").is_some();
@@ -246,7 +262,7 @@ async fn read_output(
 
 /// What curl's exit code says about the target. The codes are listed in curl(1).
 fn exit_problem(code: Option<i32>, report: &str) -> StepResult<Option<Problem>> {
-    let says = |words| field(report, "curl").is_some_and(|message| message.contains(words));
+    let message = field(report, "curl").unwrap_or_default();
     Ok(Some(match code {
         Some(0) => return Ok(None),
         // Curl was killed, lacks an option or a library, or has no certificates of authorities.
@@ -254,12 +270,12 @@ fn exit_problem(code: Option<i32>, report: &str) -> StepResult<Option<Problem>> 
         Some(3) => Problem::BadRedirect,
         Some(7) => Problem::Unreachable,
         Some(28) => Problem::Timeout,
-        Some(51 | 60) if says("subject name") => Problem::CertificateName,
-        Some(51 | 60) if says("has expired") => Problem::CertificateExpired,
+        Some(51 | 60) if message.contains("subject name") => Problem::CertificateName,
+        Some(51 | 60) if message.contains("has expired") => Problem::CertificateExpired,
         Some(51 | 60) => Problem::CertificateUntrusted,
         Some(35) => Problem::Tls,
-        Some(56) if says("alert") => Problem::Tls,
-        Some(56) if says("chunk") || says("header") => Problem::BadAnswer,
+        Some(56) if message.contains("alert") => Problem::Tls,
+        Some(56) if message.contains("chunk") || message.contains("header") => Problem::BadAnswer,
         Some(18 | 52 | 55 | 56 | 92) => Problem::Reset,
         Some(_) => Problem::BadAnswer,
     }))
@@ -276,8 +292,11 @@ fn single_ca_file() -> Option<String> {
         return None;
     }
     let mut paths = fs::read_dir(CA_DIRECTORY).ok()?.flatten().map(|entry| entry.path());
-    let is_hashed = |path: &Path| path.extension().is_some_and(|it| it == "0");
-    paths.find(|it| is_hashed(it) && File::open(it).is_ok())?.into_os_string().into_string().ok()
+    let file = paths.find(|path| {
+        let is_hashed = path.extension().is_some_and(|extension| extension == "0");
+        is_hashed && File::open(path).is_ok()
+    })?;
+    file.into_os_string().into_string().ok()
 }
 
 /// The value in the first line of the form `name: value`.

@@ -69,15 +69,18 @@ impl DnsCheck<'_> {
     async fn ask(&self, server: SocketAddr, hides_home: bool) -> StepResult<Duration> {
         let mut query = Packet::new_query(u16::from_be_bytes(random::bytes().map_err(own_fault)?));
         query.set_flags(PacketFlag::RECURSION_DESIRED);
-        let (name, kind) = (Name::new_unchecked(self.name), wire_type(self.record));
+        let name = Name::new_unchecked(self.name);
+        let kind = wire_type(self.record);
         query.questions.push(Question::new(name, kind.into(), CLASS::IN.into(), false));
         let query = query.build_bytes_vec().map_err(own_fault)?;
+
         let started = instant();
         let mut answer = ask_by_udp(server, &query, self.deadline).await.map_err(socket_outcome)?;
         if answer.get(2).is_some_and(|flags| flags & TRUNCATED_BIT != 0) {
             answer = ask_by_tcp(server, &query).await.map_err(socket_outcome)?;
         }
         let time = started.elapsed();
+
         let mut values = parse_values(&answer, kind).map_err(Outcome::Down)?;
         if hides_home {
             values.retain(DnsValue::is_public);
@@ -88,25 +91,30 @@ impl DnsCheck<'_> {
             let problem = if hides_home { Problem::UnknownName } else { Problem::DnsNoRecord };
             return Err(Outcome::Down(problem));
         }
-        match self.expect.is_none_or(|expected| values.iter().any(|it| it.matches(expected))) {
-            true => Ok(time),
-            false => Err(Outcome::Down(Problem::DnsOtherAnswer)),
+        if let Some(expected) = self.expect
+            && !values.iter().any(|value| value.matches(expected))
+        {
+            return Err(Outcome::Down(Problem::DnsOtherAnswer));
         }
+        Ok(time)
     }
 }
 
 impl DnsValue {
     fn new(data: RData) -> Option<DnsValue> {
-        let host = |name: &Name, rank| DnsValue::Host(name.to_string().to_lowercase(), rank);
         Some(match data {
-            RData::A(it) => DnsValue::Ip(Ipv4Addr::from_bits(it.address).into()),
-            RData::AAAA(it) => DnsValue::Ip(Ipv6Addr::from_bits(it.address).into()),
-            RData::CNAME(it) => host(&it.0, None),
-            RData::NS(it) => host(&it.0, None),
-            RData::MX(it) => host(&it.exchange, Some(it.preference)),
-            RData::TXT(it) => DnsValue::Text(String::try_from(it).unwrap_or_default()),
+            RData::A(record) => DnsValue::Ip(Ipv4Addr::from_bits(record.address).into()),
+            RData::AAAA(record) => DnsValue::Ip(Ipv6Addr::from_bits(record.address).into()),
+            RData::CNAME(record) => DnsValue::host(&record.0, None),
+            RData::NS(record) => DnsValue::host(&record.0, None),
+            RData::MX(record) => DnsValue::host(&record.exchange, Some(record.preference)),
+            RData::TXT(record) => DnsValue::Text(String::try_from(record).unwrap_or_default()),
             _ => return None,
         })
+    }
+
+    fn host(name: &Name<'_>, preference: Option<u16>) -> DnsValue {
+        DnsValue::Host(name.to_string().to_lowercase(), preference)
     }
 
     fn ip(&self) -> Option<IpAddr> {
@@ -149,11 +157,13 @@ fn wire_type(record: RecordType) -> TYPE {
 
 /// The values of an answer's records of one type.
 fn parse_values(answer: &[u8], kind: TYPE) -> Result<Vec<DnsValue>, Problem> {
-    let packet = Packet::parse(answer).ok().filter(|it| it.has_flags(PacketFlag::RESPONSE));
-    let records = packet.ok_or(Problem::BadAnswer)?.answers.into_iter().map(|it| it.rdata);
+    let packet = Packet::parse(answer).ok().filter(|packet| packet.has_flags(PacketFlag::RESPONSE));
+    let records = packet.ok_or(Problem::BadAnswer)?.answers.into_iter().map(|record| record.rdata);
     // The parser does not keep the number of a response code that it does not know.
     match answer[3] & 0x0f {
-        0 => Ok(records.filter(|it| it.type_code() == kind).filter_map(DnsValue::new).collect()),
+        0 => {
+            Ok(records.filter(|data| data.type_code() == kind).filter_map(DnsValue::new).collect())
+        }
         NXDOMAIN => Err(Problem::UnknownName),
         code => Err(Problem::DnsError(code)),
     }
@@ -163,7 +173,7 @@ fn parse_values(answer: &[u8], kind: TYPE) -> Result<Vec<DnsValue>, Problem> {
 async fn resolvers() -> Vec<SocketAddr> {
     let text = fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
     let named =
-        text.lines().filter_map(|it| it.strip_prefix("nameserver")?.split_whitespace().next());
+        text.lines().filter_map(|line| line.strip_prefix("nameserver")?.split_whitespace().next());
     let mut servers = Vec::new();
     for address in named.take(RESOLVERS_MAX) {
         // Only the C library can parse an address with an interface, such as `fe80::1%eth0`.

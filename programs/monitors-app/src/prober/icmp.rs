@@ -44,7 +44,9 @@ pub(super) async fn ping(address: SocketAddr, deadline: Instant) -> StepResult<D
                 let sent = packet[..length]
                     .last_chunk::<ECHO_BYTES>()
                     .filter(|reply| reply[0] == reply_type && reply[8..] == request[8..])
-                    .and_then(|it| sent_at.get(usize::from(u16::from_be_bytes([it[6], it[7]]))));
+                    .and_then(|reply| {
+                        sent_at.get(usize::from(u16::from_be_bytes([reply[6], reply[7]])))
+                    });
                 match sent {
                     Some(sent) => return Ok(sent.elapsed()),
                     None => future::yield_now().await,
@@ -65,8 +67,9 @@ fn open(address: SocketAddr) -> StepResult<Async<UdpSocket>> {
         SocketAddr::V4(_) => (AddressFamily::INET, ipproto::ICMP),
         SocketAddr::V6(_) => (AddressFamily::INET6, ipproto::ICMPV6),
     };
-    let open = |kind| socket_with(family, kind, SocketFlags::CLOEXEC, Some(protocol));
-    let socket = match open(SocketType::DGRAM).or_else(|_| open(SocketType::RAW)) {
+    let opened = socket_with(family, SocketType::DGRAM, SocketFlags::CLOEXEC, Some(protocol))
+        .or_else(|_| socket_with(family, SocketType::RAW, SocketFlags::CLOEXEC, Some(protocol)));
+    let socket = match opened {
         Ok(socket) => UdpSocket::from(socket),
         Err(Errno::PERM | Errno::ACCESS) => return Err(Outcome::Unable(Obstacle::PingForbidden)),
         Err(error) => return Err(own_fault(error)),

@@ -17,15 +17,16 @@ pub(super) fn is_local_name(host: &str) -> bool {
 
 pub(super) fn mark_resolved(host: &str) {
     let mut names = RESOLVED_NAMES.lock().unwrap_or_else(PoisonError::into_inner);
-    if names.len() < RESOLVED_NAMES_MAX && !names.iter().any(|it| it == host) {
+    if names.len() < RESOLVED_NAMES_MAX && !names.iter().any(|name| name == host) {
         names.push(host.to_owned());
     }
 }
 
 /// Whether the lookup would succeed if the device were up.
 pub(super) fn can_resolve(host: &str) -> bool {
-    RESOLVED_NAMES.lock().is_ok_and(|names| names.iter().any(|it| it == host))
-        || std::fs::read_to_string("/etc/nsswitch.conf").is_ok_and(|it| has_mdns_source(&it))
+    RESOLVED_NAMES.lock().is_ok_and(|names| names.iter().any(|name| name == host))
+        || std::fs::read_to_string("/etc/nsswitch.conf")
+            .is_ok_and(|nsswitch| has_mdns_source(&nsswitch))
 }
 
 /// Whether the C library asks Avahi or systemd-resolved for hosts.

@@ -30,14 +30,19 @@ pub(crate) struct ProbeQueue {
 impl ProbeQueue {
     /// Makes a queue that never runs more than `running_max` probes, however slow they are.
     pub(crate) fn new(running_max: usize) -> ProbeQueue {
-        let (waiting, fresh) = Default::default();
-        ProbeQueue { waiting, fresh, fresh_limit: FRESH_PROBES_MIN, running: 0, running_max }
+        ProbeQueue {
+            waiting: VecDeque::new(),
+            fresh: VecDeque::new(),
+            fresh_limit: FRESH_PROBES_MIN,
+            running: 0,
+            running_max,
+        }
     }
 
     /// Adds a probe. If the queue is full, returns the probe that it has no room for.
     pub(crate) fn push(&mut self, probe: Probe) -> Option<Probe> {
-        let is_foreign = |probe: &Probe| matches!(probe.scope, Scope::Foreign { .. });
-        let position = self.waiting.partition_point(|it| is_foreign(&probe) || !is_foreign(it));
+        let position =
+            self.waiting.partition_point(|waiting| is_foreign(&probe) || !is_foreign(waiting));
         self.waiting.insert(position, probe);
         self.waiting.remove(RUNNING_PROBES_MAX)
     }
@@ -68,6 +73,10 @@ impl ProbeQueue {
     pub(crate) fn next_change(&self) -> Option<Instant> {
         self.fresh.front().map(|(_, at)| *at)
     }
+}
+
+fn is_foreign(probe: &Probe) -> bool {
+    matches!(probe.scope, Scope::Foreign { .. })
 }
 
 #[cfg(test)]

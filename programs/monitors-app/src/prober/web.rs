@@ -89,14 +89,16 @@ impl WebCheck<'_> {
                 CurlRequest { url, addresses: &addresses, headers, expected, insecure, deadline };
             let mut result = request.run().await?;
             // A page that only reloads itself leads nowhere.
-            result.page.body.refresh.take_if(|it| url.join(it).as_ref() == Ok(url));
+            result.page.body.refresh.take_if(|target| url.join(target).as_ref() == Ok(url));
             let Some(problem) = self.find_problem(&result) else { return Ok(result) };
             if problem == Problem::Unreachable && first_problem.is_none() {
                 // Curl does not tell a refused connection from an unreachable address.
                 first_success(&addresses, deadline, connect).await?;
             }
             first_problem.get_or_insert(problem);
-            addresses.retain(|it| result.remote_ip.is_some_and(|ip| ip.is_ipv6() != it.is_ipv6()));
+            addresses.retain(|address| {
+                result.remote_ip.is_some_and(|ip| ip.is_ipv6() != address.is_ipv6())
+            });
         }
         Err(Outcome::Down(first_problem.unwrap_or(Problem::Timeout)))
     }
@@ -104,10 +106,9 @@ impl WebCheck<'_> {
     fn find_problem(&self, CurlResult { page, problem, .. }: &CurlResult) -> Option<Problem> {
         match page.status {
             0 => problem.or(Some(Problem::BadAnswer)),
-            status if self.accepts(status) => {
-                // Many devices have a first page that only sends the browser on.
-                problem.or(page.body.problem.filter(|_| page.body.refresh.is_none()))
-            }
+            // Many devices have a first page that only sends the browser on.
+            status if self.accepts(status) && page.body.refresh.is_some() => *problem,
+            status if self.accepts(status) => problem.or(page.body.problem),
             status if REDIRECT_STATUSES.contains(&status) => None,
             status => Some(Problem::Status(status)),
         }
