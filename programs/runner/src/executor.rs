@@ -97,18 +97,21 @@ impl<P: Program> Executor<P> {
         self.publish_progress();
         while let Ok(first) = inputs.recv_blocking() {
             let mut state = State::new(&database, self.machine.head.cursor.bytes)?;
-            let (mut next, mut end, mut after_commit) =
-                (Some(first), Timer::after(database.tuning.commit_interval), None);
+            let mut next = Some(first);
+            let mut end = Timer::after(database.tuning.commit_interval);
+            let mut after_commit = None;
             while let Some(input) = next {
                 after_commit = self.handle_input(&mut state, input)?;
+                if after_commit.is_some() || self.machine.must_commit(&state) {
+                    break;
+                }
                 let timeout = async {
                     (&mut end).await;
                     None
                 };
-                let more = timeout.or(async { inputs.recv().await.ok() });
-                let stays_open = after_commit.is_none() && !self.machine.must_commit(&state);
-                next = stays_open.then(|| smol::future::block_on(more)).flatten();
+                next = smol::future::block_on(timeout.or(async { inputs.recv().await.ok() }));
             }
+
             self.machine.commit(state)?;
             match after_commit {
                 Some(AfterCommit::HashState(StateRootRequest { makes_snapshot })) => {
@@ -150,7 +153,8 @@ impl<P: Program> Executor<P> {
         state: &mut State<'_>,
         input: ExecutorInput,
     ) -> Result<Option<AfterCommit>, Fault> {
-        let (mut after_commit, mut first_to_try) = (None, 0);
+        let mut after_commit = None;
+        let mut first_to_try = 0;
         match input {
             ExecutorInput::Stop(why) => return Err(Fault::Broken(why)),
             ExecutorInput::LoadSnapshot(height, loaded) => {
@@ -169,7 +173,8 @@ impl<P: Program> Executor<P> {
             }
             ExecutorInput::NewStream => self.machine.reset_for_new_stream(),
             ExecutorInput::NodeIsBehind => {
-                (self.has_caught_up, self.completed_height) = (false, None)
+                self.has_caught_up = false;
+                self.completed_height = None;
             }
             ExecutorInput::Delivery(ChainStreamItem::Switch(height)) => {
                 self.set_switch_height(height)?
@@ -182,15 +187,19 @@ impl<P: Program> Executor<P> {
                 after_commit = self.run_record(state, &record)?
             }
             ExecutorInput::Delivery(ChainStreamItem::News(News::Through(height))) => {
-                (self.has_caught_up, self.completed_height) = (true, Some(height));
+                self.has_caught_up = true;
+                self.completed_height = Some(height);
                 self.publish_log_status(Some(height));
             }
         }
+
         if self.has_caught_up {
             for mut reader in self.pending_reads.split_off(first_to_try) {
                 let is_done =
                     StateMachine::<P>::read(state, |state| reader(state, self.completed_height))??;
-                self.pending_reads.extend((!is_done).then_some(reader));
+                if !is_done {
+                    self.pending_reads.push(reader);
+                }
             }
         } else if self.pending_reads.len() > PENDING_READS_MAX {
             // Drop the oldest read. Its caller gets an error and can try again.
@@ -218,40 +227,49 @@ impl<P: Program> Executor<P> {
         // the reply senders stay in the map while the record runs.
         let result = self.machine.run(state, record)?;
         // Another member can copy our nonce.
-        let answers =
-            result.nonce.filter(|_| record.is_own).and_then(|it| self.reply_senders.remove(&it));
+        let answers = match result.nonce {
+            Some(nonce) if record.is_own => self.reply_senders.remove(&nonce),
+            _ => None,
+        };
         for (answer, reply) in answers.iter().flatten().zip(result.replies) {
             // The caller may have gone.
             let _ = answer.try_send(reply);
         }
         for (height, root) in result.announced_roots {
-            self.shared.with(|it| {
-                it.comparison_at(height)
-                    .map(|it| *it.roots_by_member.entry(record.sender.clone()).or_insert(root))
+            self.shared.with(|progress| {
+                if let Some(comparison) = progress.comparison_at(height) {
+                    comparison.roots_by_member.entry(record.sender.clone()).or_insert(root);
+                }
             });
         }
         self.completed_height = None;
         self.publish_progress();
         let is_recent = now_ms() < record.time_ms + ROOT_REQUEST_AGE_MS_MAX;
-        Ok(result.root_request.filter(|_| is_recent).map(AfterCommit::HashState))
+        if !is_recent {
+            return Ok(None);
+        }
+        Ok(result.root_request.map(AfterCommit::HashState))
     }
 
     /// Starts to hash the committed state on another thread, while calls continue.
     fn start_hashing(&mut self, database: &Database, makes_snapshot: bool) -> Result<(), Fault> {
-        if !makes_snapshot && self.hash_thread.as_ref().is_some_and(|it| !it.is_finished()) {
+        if !makes_snapshot && self.hash_thread.as_ref().is_some_and(|thread| !thread.is_finished())
+        {
             return Ok(());
         }
         self.join_hash_thread();
-        let (database, head, shared) =
-            (database.clone(), self.machine.head.clone(), self.shared.clone());
+        let database = database.clone();
+        let head = self.machine.head.clone();
+        let shared = self.shared.clone();
         let Cursor { topic, height, .. } = head.cursor.clone();
         let txn = database.env.clone().static_read_txn()?;
-        shared.with(|it| it.start_comparison(height));
+        shared.with(|progress| progress.start_comparison(height));
         self.hash_thread = Some(spawn(move || {
             match snapshot::hash_state(&database, &txn, &head, makes_snapshot) {
-                Ok((root, snapshot)) => shared.with(|it| {
-                    if let Some(comparison) = it.comparison_at(height) {
-                        (comparison.own_root, comparison.snapshot) = (Some(root), snapshot);
+                Ok((root, snapshot)) => shared.with(|progress| {
+                    if let Some(comparison) = progress.comparison_at(height) {
+                        comparison.own_root = Some(root);
+                        comparison.snapshot = snapshot;
                     }
                 }),
                 Err(fault) => {
@@ -271,20 +289,22 @@ impl<P: Program> Executor<P> {
     /// Tells the other threads whether the log has made the switch, and up to which height we have
     /// caught up. A new stream has not said so yet, so the last answer stands while we reconnect.
     fn publish_log_status(&self, through: Option<u64>) {
-        self.shared.with(|it| {
-            it.has_switched_rules = self.machine.has_switched_rules();
+        self.shared.with(|progress| {
+            progress.has_switched_rules = self.machine.has_switched_rules();
             if through.is_some() {
-                (it.caught_up_height, it.report.phase, it.report.reason) =
-                    (through, Phase::Running, None);
+                progress.caught_up_height = through;
+                progress.report.phase = Phase::Running;
+                progress.report.reason = None;
             }
         });
     }
 
     fn publish_progress(&self) {
         let Cursor { height, bytes, has_changed, .. } = self.machine.head.cursor;
-        self.shared.with(|it| {
-            (it.report.height, it.report.bytes, it.has_calls_since_mark) =
-                (height, bytes, has_changed)
+        self.shared.with(|progress| {
+            progress.report.height = height;
+            progress.report.bytes = bytes;
+            progress.has_calls_since_mark = has_changed;
         });
     }
 }

@@ -59,7 +59,7 @@ impl<L: Log> LogFollower<'_, L> {
         if needs_snapshot || self.position.after.is_none() && last.is_none() {
             restored = self.restore_snapshot(needs_snapshot).await;
         }
-        if let (true, Err(error)) = (needs_snapshot, restored) {
+        if needs_snapshot && let Err(error) = restored {
             let reason = format!("old calls have gone, and it has no snapshot yet: {error}");
             self.report_waiting(topic, &reason);
             Timer::after(self.retry_pause).await;
@@ -81,20 +81,25 @@ impl<L: Log> LogFollower<'_, L> {
     async fn follow(&mut self, topic: &str, mut has_waited: bool) -> Error {
         // Sending fails only if the executor has ended, and then this task is dropped too.
         let _ = self.executor_inputs.send(ExecutorInput::NewStream).await;
-        let (from, mut announced) = (self.position.after.clone(), None);
+        let from = self.position.after.clone();
+        let mut announced: Option<(u64, String)> = None;
         let deliver = async |delivery: ChainStreamItem| {
             match &delivery {
                 ChainStreamItem::Block { height, hash } => {
                     announced = Some((*height, hash.clone()))
                 }
                 ChainStreamItem::News(News::Record(record)) => {
-                    let block = announced.clone().filter(|it| it.0 == record.height).map(|it| it.1);
+                    let block = match &announced {
+                        Some((height, hash)) if *height == record.height => Some(hash.clone()),
+                        _ => None,
+                    };
                     let after = Some(record.id.clone());
                     self.position = AppliedPosition { after, height: record.height, block };
                 }
                 ChainStreamItem::Switch(_) | ChainStreamItem::News(News::Through(_)) => {}
             }
-            if std::mem::take(&mut has_waited) {
+            if has_waited {
+                has_waited = false;
                 log::info!("{topic} goes on");
             }
             let _ = self.executor_inputs.send(ExecutorInput::Delivery(delivery)).await;
@@ -108,20 +113,17 @@ impl<L: Log> LogFollower<'_, L> {
             return Ok(());
         }
         let own = self.position.height;
-        let why = |height| {
-            format!(
-                "the key space has run block {own}, but the node has final blocks only up to {height}; it answers nothing until the node has caught up, or the network seals again"
-            )
-        };
         let on_behind = |height| {
-            self.shared.with(|it| {
-                (it.node_behind_reason, it.caught_up_height) = (Some(why(height)), None);
-                (it.report.phase, it.report.reason) = (Phase::Starting, Some(why(height)));
+            self.shared.with(|progress| {
+                progress.node_behind_reason = Some(node_behind_reason(own, height));
+                progress.caught_up_height = None;
+                progress.report.phase = Phase::Starting;
+                progress.report.reason = Some(node_behind_reason(own, height));
             })
         };
         match self.position.compare_with_chain(self.log, on_behind).await? {
             ChainMatch::SameChain => {
-                self.shared.with(|it| it.node_behind_reason = None);
+                self.shared.with(|progress| progress.node_behind_reason = None);
                 Ok(())
             }
             ChainMatch::NodeIsBehind(height) => {
@@ -130,11 +132,13 @@ impl<L: Log> LogFollower<'_, L> {
                     .await
                     .map_err(unavailable)?;
                 Timer::after(self.retry_pause).await;
-                Err(unavailable(why(height)))
+                Err(unavailable(node_behind_reason(own, height)))
             }
             ChainMatch::OtherChain => {
-                let outlook = self.log.report(&self.shared.with(|it| it.report())).await?;
-                let agreed: Vec<u64> = outlook.snapshots.iter().map(|it| it.height).collect();
+                let outlook =
+                    self.log.report(&self.shared.with(|progress| progress.report())).await?;
+                let agreed: Vec<u64> =
+                    outlook.snapshots.iter().map(|snapshot| snapshot.height).collect();
                 position::discard_state(self.dir, &agreed).map_err(unavailable)?;
                 Err(Error::Stopped(format!(
                     "its state is of a block {own} that the network no longer has, and is rebuilt from the chain at the next start"
@@ -144,9 +148,9 @@ impl<L: Log> LogFollower<'_, L> {
     }
 
     fn report_waiting(&self, topic: &str, why: &str) {
-        let previous = self.shared.with(|it| {
-            it.report.phase = Phase::Starting;
-            it.report.reason.replace(why.to_owned())
+        let previous = self.shared.with(|progress| {
+            progress.report.phase = Phase::Starting;
+            progress.report.reason.replace(why.to_owned())
         });
         if previous.as_deref() != Some(why) {
             log::warn!("{topic} waits: {why}");
@@ -156,10 +160,15 @@ impl<L: Log> LogFollower<'_, L> {
     /// Replaces the state with the newest agreed snapshot that is on disk or can be downloaded.
     /// Unless it `is_needed`, a slow download is given up, and the old calls are run instead.
     async fn restore_snapshot(&mut self, is_needed: bool) -> Result<(), Error> {
-        let report = self.shared.with(|it| it.report());
+        let report = self.shared.with(|progress| progress.report());
         let mut why = unavailable("too few members hold one");
-        for snapshot in
-            self.log.report(&report).await?.snapshots.iter().filter(|it| it.height > report.height)
+        for snapshot in self
+            .log
+            .report(&report)
+            .await?
+            .snapshots
+            .iter()
+            .filter(|snapshot| snapshot.height > report.height)
         {
             if let Err(error) = self.ensure_downloaded(snapshot, is_needed).await {
                 why = error;
@@ -185,17 +194,21 @@ impl<L: Log> LogFollower<'_, L> {
         is_needed: bool,
     ) -> Result<(), Error> {
         let file = snapshot_file(self.dir, snapshot.height);
-        let mut found = snapshot::is_intact(&file, snapshot).then_some(()).ok_or(Error::Gone);
+        if snapshot::is_intact(&file, snapshot) {
+            return Ok(());
+        }
         let mut pace = DownloadPace::new();
+        let mut last_error = Error::Gone;
         loop {
             for _ in 0..SNAPSHOT_SOURCES_MAX {
-                if found.is_err() {
-                    let downloaded = self.download(snapshot, &file, &mut pace).await;
-                    found = downloaded.inspect_err(|_| self.failed_downloads += 1);
+                match self.download(snapshot, &file, &mut pace).await {
+                    Ok(()) => return Ok(()),
+                    Err(error) => last_error = error,
                 }
+                self.failed_downloads += 1;
             }
-            if found.is_ok() || !is_needed || !pace.lower_after_pass() {
-                return found;
+            if !is_needed || !pace.lower_after_pass() {
+                return Err(last_error);
             }
         }
     }
@@ -208,14 +221,16 @@ impl<L: Log> LogFollower<'_, L> {
         file: &Path,
         pace: &mut DownloadPace,
     ) -> Result<(), Error> {
-        let (draft, begun) = (self.dir.join(DOWNLOAD_FILE), Instant::now());
-        let (mut out, mut bytes) = (File::create(&draft).map_err(unavailable)?, 0);
+        let draft = self.dir.join(DOWNLOAD_FILE);
+        let begun = Instant::now();
+        let mut out = File::create(&draft).map_err(unavailable)?;
+        let mut bytes = 0;
         for number in 0.. {
             let part = self.log.part(snapshot, number, self.failed_downloads).await?;
             out.write_all(&part).map_err(unavailable)?;
             bytes += part.len() as u64;
-            let progress = format!("it fetches a snapshot: {bytes} of {} bytes", snapshot.bytes);
-            self.shared.with(|it| it.report.reason = Some(progress));
+            let reason = format!("it fetches a snapshot: {bytes} of {} bytes", snapshot.bytes);
+            self.shared.with(|progress| progress.report.reason = Some(reason));
             if part.len() < SNAPSHOT_PART_BYTES_MIN || bytes >= snapshot.bytes {
                 break;
             }
@@ -228,4 +243,11 @@ impl<L: Log> LogFollower<'_, L> {
         }
         out.sync_all().and_then(|()| fs::rename(draft, file)).map_err(unavailable)
     }
+}
+
+fn node_behind_reason(own: u64, height: u64) -> String {
+    format!(
+        "the key space has run block {own}, but the node has final blocks only up to {height}; it \
+         answers nothing until the node has caught up, or the network seals again"
+    )
 }

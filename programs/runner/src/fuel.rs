@@ -101,13 +101,12 @@ pub(crate) fn call_fuel_allowance(call_bytes: usize, fuel_per_byte: u64) -> u64 
 
 impl FuelMeter {
     pub(crate) fn new(limit: u64, out_of_fuel_message: &'static [u8]) -> FuelMeter {
-        let (used, has_run_out) = Default::default();
         FuelMeter {
-            used,
+            used: Cell::new(0),
             prepaid_fuel_used: 0,
             limit,
             allows_prepaid: false,
-            has_run_out,
+            has_run_out: Cell::new(false),
             out_of_fuel_message,
         }
     }
@@ -130,7 +129,10 @@ impl FuelMeter {
         if self.used().saturating_add(fuel) > self.limit {
             self.has_run_out.set(true);
         }
-        self.out_of_fuel_refusal().map_or(Ok(()), |reason| Err(Fault::Refused(reason)))
+        match self.out_of_fuel_refusal() {
+            Some(reason) => Err(Fault::Refused(reason)),
+            None => Ok(()),
+        }
     }
 
     pub(crate) fn spend(&self, fuel: u64) -> Result<(), Fault> {
@@ -142,7 +144,8 @@ impl FuelMeter {
     /// Moves the fuel that was used since the meter read `before` from `used` to
     /// `prepaid_fuel_used`.
     pub(crate) fn count_as_prepaid_since(&mut self, before: u64) {
-        self.prepaid_fuel_used += self.used.replace(before) - before;
+        self.prepaid_fuel_used += self.used() - before;
+        self.used.set(before);
     }
 }
 
@@ -172,22 +175,23 @@ impl FuelBudget {
             RefillPolicy::for_large_budget(fuel_per_ms).wait_ms(self.all),
             SMALL_BUDGET.wait_ms(self.extra + SMALL_BUDGET_DEBT_MAX),
         ];
-        let longest = waits.into_iter().flatten().max();
-        longest.map_or(Ok(()), |wait_ms| Err(NoFuel { wait_ms, only_expensive_calls_wait: false }))
+        let Some(wait_ms) = waits.into_iter().flatten().max() else { return Ok(()) };
+        Err(NoFuel { wait_ms, only_expensive_calls_wait: false })
     }
 
     /// Fails unless two thirds of the large budget are there. That pays for a long call and for the
     /// parts of the next, so a stream of long calls leaves fuel for the member's short ones.
     pub(crate) fn check_may_begin_long_call(&self, fuel_per_ms: u64) -> Result<(), NoFuel> {
         let refill = RefillPolicy::for_large_budget(fuel_per_ms);
-        let wait_ms = refill.wait_ms(self.all.saturating_sub(refill.capacity / 3 * 2));
-        wait_ms.map_or(Ok(()), |wait_ms| Err(NoFuel { wait_ms, only_expensive_calls_wait: true }))
+        let surplus = self.all.saturating_sub(refill.capacity / 3 * 2);
+        let Some(wait_ms) = refill.wait_ms(surplus) else { return Ok(()) };
+        Err(NoFuel { wait_ms, only_expensive_calls_wait: true })
     }
 
     /// Fails if the small budget is empty, so that calls may use only their allowance.
     pub(crate) fn check_may_exceed_allowance(&self) -> Result<(), NoFuel> {
-        let wait_ms = SMALL_BUDGET.wait_ms(self.extra);
-        wait_ms.map_or(Ok(()), |wait_ms| Err(NoFuel { wait_ms, only_expensive_calls_wait: true }))
+        let Some(wait_ms) = SMALL_BUDGET.wait_ms(self.extra) else { return Ok(()) };
+        Err(NoFuel { wait_ms, only_expensive_calls_wait: true })
     }
 }
 

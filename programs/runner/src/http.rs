@@ -147,8 +147,10 @@ pub async fn within<T>(
     time: Duration,
     work: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Error> {
-    let late = || Err(unavailable(format_args!("no answer within {} s", time.as_secs())));
-    timeout(time, work).await.unwrap_or_else(late)
+    match timeout(time, work).await {
+        Some(result) => result,
+        None => Err(unavailable(format_args!("no answer within {} s", time.as_secs()))),
+    }
 }
 
 pub(crate) fn unavailable(why: impl Display) -> Error {

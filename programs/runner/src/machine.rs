@@ -88,7 +88,8 @@ impl<P: Program> StateMachine<P> {
 
     /// Forgets the switch and the announced block, since the node may have been restored since.
     pub(crate) fn reset_for_new_stream(&mut self) {
-        (self.switch_height, self.announced_block) = (None, None);
+        self.switch_height = None;
+        self.announced_block = None;
     }
 
     /// Whether records that are written now will run by the rules of the switch.
@@ -107,32 +108,41 @@ impl<P: Program> StateMachine<P> {
         record: &Sealed,
     ) -> Result<RecordResult, Fault> {
         self.head.is_switched |= self.switch_height.is_some_and(|height| record.height > height);
-        let is_known = |batch: &Batch| {
+        let batch = Batch::parse(&record.text).filter(|batch| {
             self.head.is_switched || !batch.entries.iter().any(Entry::needs_rules_switch)
-        };
-        let batch = Batch::parse(&record.text).filter(is_known);
+        });
         let mut result = self.run_batch(state, record, batch.as_ref())?;
+
         let Head { cursor, is_switched, block } = &mut self.head;
         if record.height > cursor.height {
-            (cursor.height, cursor.records_below, *block) = (record.height, cursor.records, None);
+            cursor.height = record.height;
+            cursor.records_below = cursor.records;
+            *block = None;
         }
         if let Some((_, hash)) =
             self.announced_block.take_if(|(height, _)| *height == record.height)
         {
             *block = Some(hash);
         }
-        (cursor.after, cursor.bytes) = (Some(record.id.clone()), state.bytes());
+        cursor.after = Some(record.id.clone());
+        cursor.bytes = state.bytes();
         self.uncommitted_bytes += 1 + record.text.len();
         cursor.records += 1;
         cursor.since_snapshot += record.text.len() as u64;
-        let pause_ms = ROOT_REQUEST_GAP_MS_MIN
-            + u64::from(*is_switched) * cursor.bytes / STATE_BYTES_PER_ROOT_GAP_MS;
-        let is_marked = batch.is_some_and(|it| it.entries.contains(&Entry::Mark));
+
+        let mut pause_ms = ROOT_REQUEST_GAP_MS_MIN;
+        if *is_switched {
+            pause_ms += cursor.bytes / STATE_BYTES_PER_ROOT_GAP_MS;
+        }
+        let is_marked = batch.is_some_and(|batch| batch.entries.contains(&Entry::Mark));
         if is_marked && cursor.has_changed && record.time_ms >= cursor.marked_ms + pause_ms {
             let makes_snapshot =
                 cursor.since_snapshot * SNAPSHOT_STATE_TO_LOG_RATIO >= cursor.bytes;
-            (cursor.marked_ms, cursor.has_changed) = (record.time_ms, false);
-            cursor.since_snapshot *= u64::from(!makes_snapshot);
+            cursor.marked_ms = record.time_ms;
+            cursor.has_changed = false;
+            if makes_snapshot {
+                cursor.since_snapshot = 0;
+            }
             result.root_request = Some(StateRootRequest { makes_snapshot });
         }
         Ok(result)
@@ -145,10 +155,11 @@ impl<P: Program> StateMachine<P> {
 
     /// Ends the open transaction. One that has only served reads is dropped, which saves a flush.
     pub(crate) fn commit(&mut self, state: State<'_>) -> Result<(), Fault> {
-        match std::mem::take(&mut self.uncommitted_bytes) {
-            0 if !state.is_txn_large() => Ok(()),
-            _ => state.commit_with_head(&self.head),
+        if self.uncommitted_bytes == 0 && !state.is_txn_large() {
+            return Ok(());
         }
+        self.uncommitted_bytes = 0;
+        state.commit_with_head(&self.head)
     }
 
     /// Runs `read` with the fuel limit of a read, and rolls back whatever it changes.
@@ -157,9 +168,11 @@ impl<P: Program> StateMachine<P> {
         read: impl FnOnce(&mut State<'_>) -> T,
     ) -> Result<T, Fault> {
         let limit = if P::HAS_PRICES { READ_FUEL_MAX } else { u64::MAX };
-        (state.meter, state.caller) = (FuelMeter::new(limit, P::TOO_COSTLY), Caller::Reader);
+        state.meter = FuelMeter::new(limit, P::TOO_COSTLY);
+        state.caller = Caller::Reader;
         let found = read(state);
-        state.roll_back().map(|()| found)
+        state.roll_back()?;
+        Ok(found)
     }
 
     fn run_batch(
@@ -168,38 +181,35 @@ impl<P: Program> StateMachine<P> {
         record: &Sealed,
         batch: Option<&Batch>,
     ) -> Result<RecordResult, Fault> {
+        let mut sender_account = None;
         if self.head.is_switched {
             parts::discard_expired(state, record.time_ms)?;
             state.set_savepoint();
+            let mut account = Account::load(state, &record.sender)?;
+            account.budget.refill(P::FUEL_PER_MS, record.time_ms);
+            sender_account = Some(account);
         }
-        let account = self.head.is_switched.then(|| Account::load(state, &record.sender));
-        let time_ms = record.time_ms.max(batch.map_or(0, |it| it.time_ms));
-        let mut runner = BatchRunner {
-            program: &self.program,
-            record,
-            time_ms,
-            sender_account: account.transpose()?,
-        };
-        runner
-            .sender_account
-            .iter_mut()
-            .for_each(|it| it.budget.refill(P::FUEL_PER_MS, record.time_ms));
+        let time_ms = record.time_ms.max(batch.map_or(0, |batch| batch.time_ms));
+        let mut runner = BatchRunner { program: &self.program, record, time_ms, sender_account };
+
         let mut result =
-            RecordResult { nonce: batch.map(|it| it.nonce), ..RecordResult::default() };
-        for entry in batch.iter().flat_map(|it| &it.entries) {
+            RecordResult { nonce: batch.map(|batch| batch.nonce), ..RecordResult::default() };
+        for entry in batch.iter().flat_map(|batch| &batch.entries) {
             if let Entry::Root(height, root) = entry {
                 result.announced_roots.push((*height, *root));
             }
             let reply = runner.run_entry(state, &mut self.head, entry)?;
             runner.charge_sender(fuel::ENTRY_FUEL);
             state.set_savepoint();
-            result.replies.extend(record.is_own.then_some(reply));
+            if record.is_own {
+                result.replies.push(reply);
+            }
         }
+
         runner.charge_sender(fuel::record_cost(record.text.len()));
-        runner
-            .sender_account
-            .iter()
-            .try_for_each(|account| account.store(state, &record.sender))?;
+        if let Some(account) = &runner.sender_account {
+            account.store(state, &record.sender)?;
+        }
         state.set_savepoint();
         Ok(result)
     }
@@ -216,8 +226,10 @@ impl<P: Program> BatchRunner<'_, P> {
         head.cursor.has_changed |= is_call;
         // A part is stored even without fuel, or its writer would have to repeat all later ones.
         let needs_fuel = is_call && !matches!(entry, Entry::Part(_));
-        let budget = self.sender_account.as_ref().filter(|_| needs_fuel).map(|it| &it.budget);
-        if let Some(Err(wait)) = budget.map(|it| it.check_may_begin_call(P::FUEL_PER_MS)) {
+        if needs_fuel
+            && let Some(account) = &self.sender_account
+            && let Err(wait) = account.budget.check_may_begin_call(P::FUEL_PER_MS)
+        {
             return Ok(Err(wait));
         }
         match entry {
@@ -240,8 +252,10 @@ impl<P: Program> BatchRunner<'_, P> {
         const { assert!(P::CALL_BYTES_MAX <= crate::LONG_CALL_BYTES_MAX) };
         let Sealed { sender, time_ms, .. } = self.record;
         self.charge_sender(fuel::write_cost(2 * part.bytes.len()));
-        let budget = self.sender_account.as_ref().filter(|_| part.is_last).map(|it| &it.budget);
-        if let Some(Err(wait)) = budget.map(|it| it.check_may_begin_long_call(P::FUEL_PER_MS)) {
+        if part.is_last
+            && let Some(account) = &self.sender_account
+            && let Err(wait) = account.budget.check_may_begin_long_call(P::FUEL_PER_MS)
+        {
             return Ok(Err(wait));
         }
         let whole = match parts::add(state, sender, part, *time_ms, P::CALL_BYTES_MAX)? {
@@ -272,28 +286,31 @@ impl<P: Program> BatchRunner<'_, P> {
         signature: Option<&Signature>,
     ) -> Result<Reply, Fault> {
         let record = self.record;
-        self.charge_sender(signature.map_or(0, |_| fuel::SIGNATURE_FUEL));
+        if signature.is_some() {
+            self.charge_sender(fuel::SIGNATURE_FUEL);
+        }
         if let Some(Account { budget, .. }) = &mut self.sender_account {
             // A short group can rewrite a long row.
-            let (price, allowance) =
-                (ranges::overhead_fuel(group, state)?, fuel::call_fuel_allowance(group.bytes(), 2));
-            if let Some(wait) =
-                budget.check_may_exceed_allowance().err().filter(|_| price > allowance)
+            let price = ranges::overhead_fuel(group, state)?;
+            let allowance = fuel::call_fuel_allowance(group.bytes(), 2);
+            if price > allowance
+                && let Err(wait) = budget.check_may_exceed_allowance()
             {
                 return Ok(Err(wait));
             }
             budget.pay(price, allowance);
         }
-        let result = if signature.is_some_and(|it| !it.is_valid_for(&head.cursor.topic, group)) {
+        let result = if signature
+            .is_some_and(|signature| !signature.is_valid_for(&head.cursor.topic, group))
+        {
             Ok(GroupResult::Taken)
         } else {
-            let key = signature.map(|it| it.key);
+            let key = signature.map(|signature| signature.key);
             let sender = head.is_switched.then_some(GroupSender { member: &record.sender, key });
-            let run = |state: &mut State<'_>, call: &[u8]| {
+            ranges::run_group(group, state, sender, &mut head.cursor.range_bytes, |state, call| {
                 self.charge_sender(fuel::ENTRY_FUEL);
                 self.run_call(state, call)
-            };
-            ranges::run_group(group, state, sender, &mut head.cursor.range_bytes, run)?
+            })?
         };
         Ok(result.map(|result| Ok(ranges::encode(&result))))
     }
@@ -306,12 +323,14 @@ impl<P: Program> BatchRunner<'_, P> {
         let Sealed { sender, time_ms: block_time_ms, .. } = self.record;
         let call = Call { sender, time_ms: self.time_ms, block_time_ms: *block_time_ms, bytes };
         let Some(account) = &mut self.sender_account else {
-            (state.meter, state.caller) = (FuelMeter::unlimited(), Caller::UnmeteredCall);
+            state.meter = FuelMeter::unlimited();
+            state.caller = Caller::UnmeteredCall;
             return run_program(self.program, state, &call).map(Ok);
         };
         if let Err(wait) = account.budget.check_may_begin_call(P::FUEL_PER_MS) {
             return Ok(Err(wait));
         }
+
         let allowance = fuel::call_fuel_allowance(bytes.len(), P::FUEL_PER_BYTE);
         let extra = account.budget.check_may_exceed_allowance();
         let limit = if extra.is_ok() { CALL_FUEL_MAX } else { allowance };
@@ -319,6 +338,7 @@ impl<P: Program> BatchRunner<'_, P> {
         state.meter.allows_prepaid = extra.is_ok();
         state.caller =
             Caller::Member { stored: account.stored + parts::stored_bytes(state, sender)? };
+
         let before = state.bytes();
         let outcome = run_program(self.program, state, &call)?;
         let wasted =
@@ -334,7 +354,9 @@ impl<P: Program> BatchRunner<'_, P> {
 
     /// Charges the sender's large budget for the runner's own work, such as decoding.
     fn charge_sender(&mut self, fuel: u64) {
-        self.sender_account.iter_mut().for_each(|it| it.budget.pay(fuel, fuel));
+        if let Some(account) = &mut self.sender_account {
+            account.budget.pay(fuel, fuel);
+        }
     }
 }
 

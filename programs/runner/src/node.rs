@@ -156,7 +156,8 @@ impl Node {
             .finish();
         let read = async |response| {
             let mut body = error_for_status(response).await?.into_body();
-            let (mut unread, mut id) = (Vec::new(), String::new());
+            let mut unread = Vec::new();
+            let mut id = String::new();
             while let Some(frame) = body.frame().await {
                 let data = frame.map_err(unavailable)?.into_data().unwrap_or_default();
                 let end = data
@@ -231,9 +232,9 @@ impl Log for Node {
         self.fetch_spaces().await?;
         let SpacesResponse { final_height, block, .. } =
             self.fetch_json(build_get_request(&format!("/v1/spaces?height={height}"))).await?;
-        Ok(match final_height.filter(|it| *it < height) {
-            Some(lower) => FinalBlockLookup::NodeIsLower(lower),
-            None => block.map_or(FinalBlockLookup::Unknown, FinalBlockLookup::Block),
+        Ok(match final_height {
+            Some(lower) if lower < height => FinalBlockLookup::NodeIsLower(lower),
+            _ => block.map_or(FinalBlockLookup::Unknown, FinalBlockLookup::Block),
         })
     }
 
@@ -272,11 +273,10 @@ impl Log for Node {
             return Ok(());
         };
         let why = format!("{}; {}", error.message, error.action);
-        match (error.code == NO_QUORUM_CODE, error.retry_after) {
-            (true, None) => Ok(()),
-            (true, Some(_)) => Err(unavailable(why)),
-            (false, _) => Err(Error::Refused(why.into_bytes())),
+        if error.code != NO_QUORUM_CODE {
+            return Err(Error::Refused(why.into_bytes()));
         }
+        if error.retry_after.is_some() { Err(unavailable(why)) } else { Ok(()) }
     }
 
     async fn quota(&self) -> Result<Option<Quota>, Error> {
@@ -307,11 +307,11 @@ impl Log for Node {
 /// Parses one line of the node's event stream. `id` is the id of the event that the line belongs
 /// to.
 fn parse_line(line: &str, id: &str, own_key: &str) -> Result<Option<ChainStreamItem>, Error> {
-    let number = |text: &str| text.parse::<u64>().map_err(unavailable);
     Ok(if let Some(json) = line.strip_prefix("data: ") {
         let Record { sender, height, timestamp: time_ms, content: text } =
             serde_json::from_str(json).map_err(unavailable)?;
-        let (id, is_own) = (id.to_owned(), sender == own_key);
+        let id = id.to_owned();
+        let is_own = sender == own_key;
         Some(ChainStreamItem::News(News::Record(Sealed {
             id,
             height,
@@ -321,16 +321,20 @@ fn parse_line(line: &str, id: &str, own_key: &str) -> Result<Option<ChainStreamI
             text,
         })))
     } else if let Some(height) = line.strip_prefix(": sealed ") {
-        Some(ChainStreamItem::News(News::Through(number(height)?)))
+        Some(ChainStreamItem::News(News::Through(parse_height(height)?)))
     } else if let Some(height) = line.strip_prefix(": switch ") {
-        Some(ChainStreamItem::Switch(number(height)?))
+        Some(ChainStreamItem::Switch(parse_height(height)?))
     } else if let Some((height, hash)) =
-        line.strip_prefix(": block ").and_then(|it| it.split_once(' '))
+        line.strip_prefix(": block ").and_then(|rest| rest.split_once(' '))
     {
-        Some(ChainStreamItem::Block { height: number(height)?, hash: hash.to_owned() })
+        Some(ChainStreamItem::Block { height: parse_height(height)?, hash: hash.to_owned() })
     } else {
         None
     })
+}
+
+fn parse_height(text: &str) -> Result<u64, Error> {
+    text.parse().map_err(unavailable)
 }
 
 fn node_stopped_error() -> Error {

@@ -90,7 +90,8 @@ impl<L: Log> PartWriter<'_, L> {
         loop {
             // If the node does not answer, the write finds that out and reports it.
             let Ok(Some(quota)) = self.log.quota().await else { return PARTS_IN_FLIGHT_MAX };
-            if let parts @ 1.. = parts_within(quota) {
+            let parts = parts_within(quota);
+            if parts > 0 {
                 return parts;
             }
             Timer::after(QUOTA_POLL_INTERVAL).await;

@@ -56,7 +56,7 @@ pub(crate) fn add(
 ) -> Result<Arrival, Fault> {
     let member = member.as_bytes();
     let continues =
-        find(state, member)?.is_some_and(|it| (it.id, it.parts) == (part.id, part.number));
+        find(state, member)?.is_some_and(|entry| (entry.id, entry.parts) == (part.id, part.number));
     let bytes = usize::from(part.number) * PART_PAYLOAD_BYTES + part.bytes.len();
     let is_valid = (continues || part.number == 0)
         && (part.is_last || part.bytes.len() == PART_PAYLOAD_BYTES)
@@ -81,7 +81,8 @@ pub(crate) fn add(
     }
     state.set_or_delete_in(Table::Accounts, &part_key(member, part.number), Some(&part.bytes))?;
     let entry = UnfinishedEntry { id: part.id, parts: part.number + 1, at_ms: now_ms };
-    accounts::put(state, UNFINISHED_ENTRY_PREFIX, member, &entry).map(|()| Arrival::Stored)
+    accounts::put(state, UNFINISHED_ENTRY_PREFIX, member, &entry)?;
+    Ok(Arrival::Stored)
 }
 
 /// Deletes the unfinished entry of a member, if it has one.
@@ -102,7 +103,7 @@ pub(crate) fn discard_expired(state: &mut State<'_>, now_ms: u64) -> Result<(), 
 
 /// The size of the parts that are stored for a member.
 pub(crate) fn stored_bytes(state: &State<'_>, member: &str) -> Result<u64, Fault> {
-    let parts = find(state, member.as_bytes())?.map_or(0, |it| it.parts);
+    let parts = find(state, member.as_bytes())?.map_or(0, |entry| entry.parts);
     Ok(u64::from(parts) * PART_PAYLOAD_BYTES as u64)
 }
 
@@ -114,7 +115,8 @@ fn make_room(state: &mut State<'_>) -> Result<(), Fault> {
 
 /// The time of the latest part and the member of each unfinished entry, the oldest first.
 fn list_by_age(state: &State<'_>) -> Result<Vec<(u64, Vec<u8>)>, Fault> {
-    let (from, below) = ([UNFINISHED_ENTRY_PREFIX], [UNFINISHED_ENTRY_PREFIX + 1]);
+    let from = [UNFINISHED_ENTRY_PREFIX];
+    let below = [UNFINISHED_ENTRY_PREFIX + 1];
     let mut all = Vec::new();
     for row in state.range_in(Table::Accounts, &from, &below)? {
         let (key, entry) = row?;

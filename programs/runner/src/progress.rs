@@ -60,7 +60,7 @@ impl SharedProgress {
 
     /// A future that completes at the first change after this call.
     pub(crate) fn next_change(&self) -> impl Future<Output = ()> + use<> {
-        self.with_quietly(|it| it.change_signal.next())
+        self.with_quietly(|progress| progress.change_signal.next())
     }
 
     /// Like [`Self::with`], for those who wait for changes, and must not wake themselves.
@@ -79,25 +79,13 @@ impl Progress {
     }
 
     pub(crate) fn comparison_at(&mut self, height: u64) -> Option<&mut RootComparison> {
-        self.comparisons.iter_mut().find(|it| it.height == height)
+        self.comparisons.iter_mut().find(|comparison| comparison.height == height)
     }
 
     pub(crate) fn report(&self) -> Report {
-        let agreement =
-            self.comparisons.iter().rev().filter(|it| it.is_own_root_published).find_map(|it| {
-                let own = it.own_root?;
-                let who = |is_same: bool| {
-                    let members =
-                        it.roots_by_member.iter().filter(|(_, root)| (**root == own) == is_same);
-                    members.map(|it| it.0.clone()).collect()
-                };
-                Some(Agreement {
-                    height: it.height,
-                    root: hex(&own),
-                    same: who(true),
-                    other: who(false),
-                })
-            });
+        let published =
+            self.comparisons.iter().filter(|comparison| comparison.is_own_root_published);
+        let agreement = published.rev().find_map(RootComparison::agreement);
         match self.stopped.clone() {
             None => Report { agreement, ..self.report.clone() },
             reason => Report { agreement, reason, phase: Phase::Stopped, ..self.report.clone() },
@@ -106,12 +94,27 @@ impl Progress {
 }
 
 impl RootComparison {
+    /// Which members have written our root, and which another. `None` until we have a root.
+    fn agreement(&self) -> Option<Agreement> {
+        let own = self.own_root?;
+        let mut same = Vec::new();
+        let mut other = Vec::new();
+        for (member, root) in &self.roots_by_member {
+            if *root == own {
+                same.push(member.clone());
+            } else {
+                other.push(member.clone());
+            }
+        }
+        Some(Agreement { height: self.height, root: hex(&own), same, other })
+    }
+
     /// The weight of the voters that have written a root.
     pub(crate) fn weight_of(&self, root: &StateRoot, voters: &BTreeMap<String, u64>) -> u64 {
         voters
             .iter()
             .filter(|(key, _)| self.roots_by_member.get(*key) == Some(root))
-            .map(|it| it.1)
+            .map(|(_, weight)| weight)
             .sum()
     }
 }

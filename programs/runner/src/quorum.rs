@@ -66,7 +66,7 @@ impl Quorum {
 
     /// Fails if the quorum was lost and is not back. It costs nothing while all is well.
     pub async fn require(&self) -> Result<(), Error> {
-        if self.shared.with(|it| it.quorum_loss.is_none()) {
+        if self.shared.with(|progress| progress.quorum_loss.is_none()) {
             return Ok(());
         }
         match self.ask_voters().await {
@@ -91,7 +91,7 @@ impl Quorum {
     /// A question to silent voters takes seconds to fail. Once they are known to be silent, it gets
     /// only the time in which they would answer.
     async fn ask_voters(&self) -> Result<(), Error> {
-        let (patience, reason) = match self.shared.with(|it| it.quorum_loss.clone()) {
+        let (patience, reason) = match self.shared.with(|progress| progress.quorum_loss.clone()) {
             Some(reason) => (ANSWER_TIME, reason),
             None => (LOSS_TIME, unavailable("too few voters answer in time")),
         };
@@ -100,10 +100,13 @@ impl Quorum {
 
     async fn ask<T>(&self, request: fn(Sender<T>) -> Request) -> Result<T, Error> {
         let (answer, answered) = channel::bounded(1);
-        let stopped = || unavailable("the key space has stopped");
-        self.requests.send(request(answer)).await.map_err(|_| stopped())?;
-        answered.recv().await.map_err(|_| stopped())
+        self.requests.send(request(answer)).await.map_err(|_| stopped_error())?;
+        answered.recv().await.map_err(|_| stopped_error())
     }
+}
+
+fn stopped_error() -> Error {
+    unavailable("the key space has stopped")
 }
 
 impl QuorumChecker {
@@ -121,21 +124,31 @@ impl QuorumChecker {
             };
             let begun = (Instant::now(), self.height());
             let result = within(CHECK_TIMEOUT, log.check_quorum()).await;
-            // A new seal shows a quorum, even if a busy machine has missed the voters' answers.
-            failing = failing.filter(|_| !was_idle).or(Some(begun));
+
+            if was_idle || failing.is_none() {
+                failing = Some(begun);
+            }
             let is_silent = !matches!(result, Ok(()) | Err(Error::Refused(_)));
-            failing.take_if(|(_, height)| !is_silent || self.height() > *height);
+            // A new seal shows a quorum, even if a busy machine has missed the voters' answers.
+            if !is_silent || failing.is_some_and(|(_, height)| self.height() > height) {
+                failing = None;
+            }
+
             match (&result, failing) {
                 (Err(error), Some((since, _))) if since.elapsed() >= LOSS_TIME => {
                     self.set_loss(Some(error));
-                    waiting_for_loss.drain(..).for_each(|it| _ = it.try_send(error.clone()));
+                    for waiter in waiting_for_loss.drain(..) {
+                        let _ = waiter.try_send(error.clone());
+                    }
                 }
                 (_, Some(_)) => {}
                 (_, None) => self.set_loss(None),
             }
             let result = if is_silent && failing.is_none() { Ok(()) } else { result };
-            checks.iter().for_each(|check| _ = check.try_send(result.clone()));
-            waiting_for_loss.retain(|it| !it.is_closed());
+            for check in &checks {
+                let _ = check.try_send(result.clone());
+            }
+            waiting_for_loss.retain(|waiter| !waiter.is_closed());
         }
     }
 
@@ -177,13 +190,16 @@ impl QuorumChecker {
     }
 
     fn height(&self) -> u64 {
-        self.shared.with(|it| it.report.height.max(it.caught_up_height.unwrap_or(0)))
+        self.shared
+            .with(|progress| progress.report.height.max(progress.caught_up_height.unwrap_or(0)))
     }
 
     fn set_loss(&self, reason: Option<&Error>) {
-        let was_lost = self
-            .shared
-            .with(|it| std::mem::replace(&mut it.quorum_loss, reason.cloned()).is_some());
+        let was_lost = self.shared.with(|progress| {
+            let was_lost = progress.quorum_loss.is_some();
+            progress.quorum_loss = reason.cloned();
+            was_lost
+        });
         match (was_lost, reason) {
             (false, Some(reason)) => ::log::warn!("clients are refused for now: {reason}"),
             (true, None) => ::log::info!("enough members answer again"),

@@ -28,23 +28,25 @@ impl QuotaBudget {
     #[allow(clippy::disallowed_methods, reason = "the time decides only when calls are written")]
     pub(crate) async fn refresh(&mut self, log: &impl Log) {
         let is_recent = self.asked_at.is_some_and(|at| at.elapsed() < QUOTA_POLL_INTERVAL);
-        if !is_recent || self.quota.is_some_and(|it| it.bytes_free() < AMPLE_BYTES) {
+        if !is_recent || self.quota.is_some_and(|quota| quota.bytes_free() < AMPLE_BYTES) {
             // If the node does not answer, the write finds that out and reports it.
-            (self.quota, self.asked_at) = (log.quota().await.ok().flatten(), Some(Instant::now()));
+            self.quota = log.quota().await.ok().flatten();
+            self.asked_at = Some(Instant::now());
         }
     }
 
     /// Whether a record with entries of this size leaves the reserve free.
     pub(crate) fn fits(&self, entry_bytes: usize) -> bool {
-        self.quota.is_none_or(|it| {
-            record_bytes(entry_bytes) + it.bytes / RESERVE_DIVISOR <= it.bytes_free()
+        self.quota.is_none_or(|quota| {
+            record_bytes(entry_bytes) + quota.bytes / RESERVE_DIVISOR <= quota.bytes_free()
         })
     }
 
     /// Whether an entry may begin a record. If it is nearly as large as the whole quota, it may use
     /// a part of the reserve. If it is larger, no wait would help, and the node says why it refuses.
     pub(crate) fn may_begin_record(&self, entry_bytes: usize) -> bool {
-        let (Some(quota), bytes) = (self.quota, record_bytes(entry_bytes)) else { return true };
+        let Some(quota) = self.quota else { return true };
+        let bytes = record_bytes(entry_bytes);
         let spare = quota.bytes.checked_sub(bytes);
         self.fits(entry_bytes) || spare.is_none_or(|spare| bytes + spare / 2 <= quota.bytes_free())
     }

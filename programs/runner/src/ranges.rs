@@ -82,8 +82,10 @@ impl RangeOwnership {
         range: &[u8],
         sender: GroupSender<'_>,
     ) -> Result<(RangeOwnership, u64), Fault> {
-        let new = || RangeOwnership { payer: sender.member.to_owned(), bytes: 0, key: None };
-        let claim = accounts::get(state, RANGE_OWNERSHIP_PREFIX, range)?.unwrap_or_else(new);
+        let claim = match accounts::get(state, RANGE_OWNERSHIP_PREFIX, range)? {
+            Some(claim) => claim,
+            None => RangeOwnership { payer: sender.member.to_owned(), bytes: 0, key: None },
+        };
         let paid = accounts::get(state, RANGE_USAGE_PREFIX, claim.payer.as_bytes())?;
         Ok((claim, paid.unwrap_or(0)))
     }
@@ -108,28 +110,39 @@ pub(crate) fn run_group(
     let stored = state.value_in(Table::Ranges, &key)?;
     let old_bytes = stored.map_or(0, <[u8]>::len) as u64;
     let range = stored.map(decode).transpose()?;
-    let claim = sender.map(|it| RangeOwnership::load(state, &key, it)).transpose()?;
+    let claim = sender.map(|sender| RangeOwnership::load(state, &key, sender)).transpose()?;
     let is_full = *bytes >= GATEWAY_RANGES_BYTES_MAX
-        || claim.as_ref().is_some_and(|it| it.1 >= RANGE_BYTES_PER_MEMBER_MAX);
+        || claim.as_ref().is_some_and(|(_, paid)| *paid >= RANGE_BYTES_PER_MEMBER_MAX);
     if group.calls.len() > GROUP_MAX || range.is_none() && is_full {
         return Ok(Ok(GroupResult::Full));
     }
+
     let mut range = range.unwrap_or(Range { owner: group.owner, ..Range::default() });
     let range_key = claim.as_ref().and_then(|(claim, _)| claim.key);
-    let signer = sender.and_then(|it| it.key);
+    let signer = sender.and_then(|sender| sender.key);
     if let Err(refusal) = check_sequence(group, &mut range, range_key, signer) {
         return Ok(Ok(refusal));
     }
+
     let mut outcomes: Vec<Outcome> =
         range.last.iter().take(group.calls.len()).map(|(_, outcome)| outcome.clone()).collect();
-    let (mut results, mut wait) = (outcomes.iter().map(Outcome::bytes).sum::<usize>(), None);
+    let mut results: usize = outcomes.iter().map(Outcome::bytes).sum();
+    let mut wait = None;
     let first_new = range.next;
     for call in group.calls.iter().skip(range.last.len()) {
-        let Ok(outcome) = run(state, call)?.map_err(|it| wait = Some(it)) else { break };
+        let outcome = match run(state, call)? {
+            Ok(outcome) => outcome,
+            Err(no_fuel) => {
+                wait = Some(no_fuel);
+                break;
+            }
+        };
         results += outcome.bytes();
         let is_too_long = results > STORED_RESULT_BYTES_MAX || is_full;
         let mut remembered = outcome.clone().unless(is_too_long);
-        if let (Outcome::Refused(reason), true) = (&mut remembered, is_too_long && sender.is_some())
+        if is_too_long
+            && sender.is_some()
+            && let Outcome::Refused(reason) = &mut remembered
         {
             // The first byte is the store's code of the refusal.
             reason.truncate(1);
@@ -138,6 +151,7 @@ pub(crate) fn run_group(
         range.next += 1;
         outcomes.push(outcome.unless(results > RETURNED_RESULT_BYTES_MAX));
     }
+
     let has_run = range.next > first_new;
     let mut new_bytes = old_bytes;
     if has_run {
@@ -147,8 +161,7 @@ pub(crate) fn run_group(
         *bytes = (*bytes + new_bytes).saturating_sub(old_bytes);
     }
     let has_changed = has_run || old_bytes > 0 && range_key != signer;
-    if let Some((RangeOwnership { payer, bytes: before, .. }, paid)) = claim.filter(|_| has_changed)
-    {
+    if has_changed && let Some((RangeOwnership { payer, bytes: before, .. }, paid)) = claim {
         let bytes = CHARGED_BYTES_PER_RANGE_MIN.max(new_bytes);
         accounts::put(state, RANGE_USAGE_PREFIX, payer.as_bytes(), &(paid + bytes - before))?;
         accounts::put(
@@ -158,7 +171,10 @@ pub(crate) fn run_group(
             &RangeOwnership { payer, bytes, key: signer },
         )?;
     }
-    Ok(wait.filter(|_| !has_run).map_or(Ok(GroupResult::All(outcomes)), Err))
+    match wait {
+        Some(no_fuel) if !has_run => Ok(Err(no_fuel)),
+        _ => Ok(Ok(GroupResult::All(outcomes))),
+    }
 }
 
 /// Checks that a group continues or repeats the calls of `range`, and makes the range forget
@@ -175,21 +191,26 @@ fn check_sequence(
     let known = range.next.checked_sub(group.first).ok_or(GroupResult::Gap)?;
     let older = range.last.len().checked_sub(usize::try_from(known).unwrap_or(usize::MAX));
     range.last.drain(..older.unwrap_or(0));
-    let is_same = |((known, _), call): (&([u8; 8], Outcome), &Vec<u8>)| *known == digest(call);
-    if older.is_some() && range.last.iter().zip(&group.calls).all(is_same) {
+    let mut repeated = range.last.iter().zip(&group.calls);
+    if older.is_some() && repeated.all(|((known, _), call)| *known == digest(call)) {
         return Ok(());
     }
     // Some member has used these numbers before the range had its key. The first signature
     // takes them back.
-    (range_key.is_none() && signer.is_some()).then_some(()).ok_or(GroupResult::Used)?;
-    (range.next, range.last) = (group.first, Vec::new());
+    if range_key.is_some() || signer.is_none() {
+        return Err(GroupResult::Used);
+    }
+    range.next = group.first;
+    range.last.clear();
     Ok(())
 }
 
 /// The next expected call number of each range.
 pub(crate) fn next_call_numbers(state: &State<'_>) -> Result<BTreeMap<u64, u64>, Fault> {
-    let number = |(key, row): (&[u8], &[u8])| {
-        Ok((key.try_into().map_or(0, u64::from_be_bytes), decode::<Range>(row)?.next))
-    };
-    state.range_in(Table::Ranges, &[], &[u8::MAX; 9])?.map(|row| number(row?)).collect()
+    let mut numbers = BTreeMap::new();
+    for row in state.range_in(Table::Ranges, &[], &[u8::MAX; 9])? {
+        let (key, range) = row?;
+        numbers.insert(key.try_into().map_or(0, u64::from_be_bytes), decode::<Range>(range)?.next);
+    }
+    Ok(numbers)
 }

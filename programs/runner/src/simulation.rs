@@ -48,10 +48,9 @@ impl<P: Program> Replica<P> {
     /// Opens a state that spills at `changes_max` changes, and loses power after `commits` commits.
     pub fn open(dir: &Path, program: P, changes_max: usize, commits: u64) -> Result<Self, Fault> {
         let tuning = SimulationSettings::simulated(changes_max);
-        tuning
-            .commits_until_power_cut
-            .iter()
-            .for_each(|left| left.store(commits, Ordering::Relaxed));
+        if let Some(left) = &tuning.commits_until_power_cut {
+            left.store(commits, Ordering::Relaxed);
+        }
         let topic = format!("{}:default", P::NAME);
         let (database, head) = open_database(dir, &topic, P::BYTES_MAX, tuning)?;
         Ok(Replica { machine: StateMachine::new(program, head), database, last_error: None })
@@ -66,9 +65,10 @@ impl<P: Program> Replica<P> {
     /// that has ended the connection. After [`Error::Stopped`] the replica must be opened again.
     pub fn follow(&mut self, log: &impl Log) -> Result<Error, Fault> {
         let (executor_inputs, received) = &smol::channel::unbounded();
-        let (dir, shared) = (&self.database.dir.clone(), &SharedProgress::default());
+        let dir = &self.database.dir.clone();
+        let shared = &SharedProgress::default();
         let position = AppliedPosition::new(&self.machine.head);
-        shared.with(|it| it.report.height = position.height);
+        shared.with(|progress| progress.report.height = position.height);
         let retry_pause = Duration::ZERO;
         let mut follower = LogFollower {
             log,
@@ -79,7 +79,8 @@ impl<P: Program> Replica<P> {
             failed_downloads: 0,
             retry_pause,
         };
-        let (topic, last_error) = (self.machine.head.cursor.topic.clone(), self.last_error.take());
+        let topic = self.machine.head.cursor.topic.clone();
+        let last_error = self.last_error.take();
         let connect = async {
             let error = follower.connect(&topic, last_error).await;
             executor_inputs.close();
@@ -122,7 +123,8 @@ impl<P: Program> Replica<P> {
                 ChainStreamItem::Block { height, hash } => machine.set_next_block(height, hash),
                 ChainStreamItem::News(News::Through(_)) => {}
                 ChainStreamItem::News(News::Record(record)) => {
-                    let (result, mut made) = (machine.run(&mut state, &record)?, None);
+                    let result = machine.run(&mut state, &record)?;
+                    let mut made = None;
                     if result.root_request.is_some() || machine.must_commit(&state) {
                         machine.commit(state)?;
                         if result.root_request.is_some_and(|mark| mark.makes_snapshot) {

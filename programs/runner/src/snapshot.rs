@@ -41,7 +41,9 @@ struct HashingWriter {
 
 impl Write for HashingWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.file.iter_mut().try_for_each(|file| file.write_all(bytes))?;
+        if let Some(file) = &mut self.file {
+            file.write_all(bytes)?;
+        }
         self.hasher.update(bytes);
         self.bytes_written += bytes.len() as u64;
         Ok(bytes.len())
@@ -59,8 +61,9 @@ pub(crate) fn hash_state(
     head: &Head,
     makes_snapshot: bool,
 ) -> Result<(StateRoot, Option<Snapshot>), Fault> {
-    let (cursor, draft) = (&head.cursor, database.dir.join(OWN_SNAPSHOT_TEMP_FILE));
-    let file = makes_snapshot.then(|| File::create(&draft)).transpose()?;
+    let cursor = &head.cursor;
+    let draft = database.dir.join(OWN_SNAPSHOT_TEMP_FILE);
+    let file = if makes_snapshot { Some(File::create(&draft)?) } else { None };
     let mut out =
         BufWriter::with_capacity(1 << 16, HashingWriter { file, ..HashingWriter::default() });
     out.write_all(VERSION_LINES[usize::from(head.is_switched)])?;
@@ -68,18 +71,28 @@ pub(crate) fn hash_state(
     for table in head.hashed_tables() {
         for row in database.table(*table).iter(txn)? {
             let (key, value) = row?;
-            write_field(&mut out, key).and_then(|()| write_field(&mut out, value))?;
+            write_field(&mut out, key)?;
+            write_field(&mut out, value)?;
         }
         write_field(&mut out, &[])?;
     }
     out.flush()?;
+
     let (HashingWriter { hasher, bytes_written: bytes, .. }, _) = out.into_parts();
-    let (root, height) = (hasher.finalize().into(), cursor.height);
-    if makes_snapshot {
-        fs::rename(draft, database.dir.join(format!("{UNCONFIRMED_PREFIX}{height}")))?;
+    let root: StateRoot = hasher.finalize().into();
+    if !makes_snapshot {
+        return Ok((root, None));
     }
-    let (topic, records) = (cursor.topic.clone(), cursor.records_below);
-    Ok((root, makes_snapshot.then(|| Snapshot { topic, height, records, bytes, root: hex(&root) })))
+    let height = cursor.height;
+    fs::rename(draft, database.dir.join(format!("{UNCONFIRMED_PREFIX}{height}")))?;
+    let snapshot = Snapshot {
+        topic: cursor.topic.clone(),
+        height,
+        records: cursor.records_below,
+        bytes,
+        root: hex(&root),
+    };
+    Ok((root, Some(snapshot)))
 }
 
 /// Whether the file can be read, and hashes to the snapshot's root.
@@ -95,25 +108,38 @@ pub(crate) fn load(database: &Database, height: u64) -> Result<Head, Fault> {
     let mut file = BufReader::new(File::open(snapshot_file(&database.dir, height))?);
     let mut line = [0; VERSION_LINES[0].len()];
     file.read_exact(&mut line)?;
-    let cursor = VERSION_LINES.contains(&&line).then(|| read_field(&mut file)).transpose()?;
-    let cursor = cursor.and_then(|bytes| postcard::from_bytes(&bytes).ok()).ok_or_else(|| {
-        Fault::Broken("the snapshot is of a later version; update this program".to_owned())
-    })?;
+    if !VERSION_LINES.contains(&&line) {
+        return Err(later_version_error());
+    }
+    let cursor =
+        postcard::from_bytes(&read_field(&mut file)?).map_err(|_| later_version_error())?;
     let head = Head { cursor, is_switched: line == *VERSION_LINES[1], block: None };
-    let (mut txn, mut bytes) = (database.env.write_txn()?, LOAD_CHUNK_BYTES);
+
+    let mut txn = database.env.write_txn()?;
+    let mut bytes = LOAD_CHUNK_BYTES;
     database.clear(&mut txn)?;
-    for table in head.hashed_tables().iter().map(|it| database.table(*it)) {
-        while let Some(key) = Some(read_field(&mut file)?).filter(|key| !key.is_empty()) {
+    for table in head.hashed_tables().iter().map(|table| database.table(*table)) {
+        loop {
+            let key = read_field(&mut file)?;
+            if key.is_empty() {
+                break;
+            }
             if bytes >= LOAD_CHUNK_BYTES {
                 database.commit(txn)?;
-                (txn, bytes) = (database.env.write_txn()?, 0);
+                txn = database.env.write_txn()?;
+                bytes = 0;
             }
             let value = read_field(&mut file)?;
             table.put_with_flags(&mut txn, PutFlags::APPEND, &key, &value)?;
             bytes += key.len() + value.len();
         }
     }
-    database.commit_with_head(txn, &head).map(|()| head)
+    database.commit_with_head(txn, &head)?;
+    Ok(head)
+}
+
+fn later_version_error() -> Fault {
+    Fault::Broken("the snapshot is of a later version; update this program".to_owned())
 }
 
 /// Durably renames the unconfirmed snapshot at `height`, so that it is kept and served.
@@ -128,7 +154,7 @@ pub(crate) fn confirm(dir: &Path, height: u64) -> io::Result<()> {
 /// A snapshot that we announced may become agreed at any time, so it stays until a later one is.
 pub(crate) fn delete_old(dir: &Path, agreed: &[u64]) -> io::Result<()> {
     let held = list_heights(dir, CONFIRMED_PREFIX)?;
-    let needed = agreed.iter().filter(|it| held.contains(it)).max().unwrap_or(&0);
+    let needed = agreed.iter().filter(|height| held.contains(height)).max().unwrap_or(&0);
     held.range(..needed).try_for_each(|height| fs::remove_file(snapshot_file(dir, *height)))?;
     let mut unconfirmed =
         list_heights(dir, UNCONFIRMED_PREFIX)?.into_iter().rev().skip(UNCONFIRMED_SNAPSHOTS_MAX);
@@ -139,7 +165,7 @@ pub(crate) fn delete_old(dir: &Path, agreed: &[u64]) -> io::Result<()> {
 /// Deletes all snapshots but those at these heights.
 pub(crate) fn delete_all_but(dir: &Path, agreed: &[u64]) -> io::Result<()> {
     for prefix in [CONFIRMED_PREFIX, UNCONFIRMED_PREFIX] {
-        for height in list_heights(dir, prefix)?.iter().filter(|it| !agreed.contains(it)) {
+        for height in list_heights(dir, prefix)?.iter().filter(|height| !agreed.contains(height)) {
             fs::remove_file(dir.join(format!("{prefix}{height}")))?;
         }
     }
@@ -147,9 +173,10 @@ pub(crate) fn delete_all_but(dir: &Path, agreed: &[u64]) -> io::Result<()> {
 }
 
 fn list_heights(dir: &Path, prefix: &str) -> io::Result<BTreeSet<u64>> {
-    let height_of =
-        |entry: fs::DirEntry| entry.file_name().to_str()?.strip_prefix(prefix)?.parse().ok();
-    Ok(fs::read_dir(dir)?.flatten().filter_map(height_of).collect())
+    let entries = fs::read_dir(dir)?.flatten();
+    let heights = entries
+        .filter_map(|entry| entry.file_name().to_str()?.strip_prefix(prefix)?.parse::<u64>().ok());
+    Ok(heights.collect())
 }
 
 fn write_field(out: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
@@ -161,7 +188,8 @@ fn read_field(file: &mut impl Read) -> io::Result<Vec<u8>> {
     let mut length = [0; 4];
     file.read_exact(&mut length)?;
     let mut bytes = vec![0; u32::from_be_bytes(length) as usize];
-    file.read_exact(&mut bytes).map(|()| bytes)
+    file.read_exact(&mut bytes)?;
+    Ok(bytes)
 }
 
 #[cfg(test)]

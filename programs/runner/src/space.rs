@@ -92,11 +92,13 @@ impl Space {
         let opened = open_database(dir, &topic, P::BYTES_MAX, SimulationSettings::default());
         let shared = SharedProgress::default();
         let recovered_at = database::last_divergence_height(dir);
-        shared.with(|it| it.report = Report { topic, recovered_at, ..Report::default() });
+        shared
+            .with(|progress| progress.report = Report { topic, recovered_at, ..Report::default() });
         let (database, head) = opened.inspect_err(|fault| {
             set_stopped(&shared, fault.clone().into_message());
             send_last_report(&log, &shared);
         })?;
+
         let calls = channel::bounded(QUEUED_CALLS_MAX);
         let (urgent_calls, urgent_call_queue) = channel::bounded(QUEUED_CALLS_MAX);
         let (long_calls, long_call_queue) = channel::bounded(1);
@@ -121,13 +123,17 @@ impl Space {
             stopped_signal,
             threads: Vec::new(),
         };
+
         let mut executor = Executor::new(program, dir.to_owned(), head, shared.clone());
         let progress = shared.clone();
         space.threads.push(spawn(move || {
             let ended = catch_unwind(AssertUnwindSafe(|| executor.run(database, &input_queue)));
             let ended =
                 ended.unwrap_or_else(|_| Err(Fault::Broken("its program has panicked".to_owned())));
-            let reason = ended.map_or_else(Fault::into_message, |()| "it was closed".to_owned());
+            let reason = match ended {
+                Ok(()) => "it was closed".to_owned(),
+                Err(fault) => fault.into_message(),
+            };
             set_stopped(&progress, reason);
             input_queue.close();
             // Queued inputs hold reply senders. Dropping them wakes their callers.
@@ -135,6 +141,7 @@ impl Space {
             executor.join_hash_thread();
             drop((executor, lock, executor_alive));
         })?);
+
         let node_thread = NodeThread {
             log,
             dir: dir.to_owned(),
@@ -175,10 +182,10 @@ impl Space {
         signature: Signature,
     ) -> Result<GroupResult, Error> {
         self.check_group_length(&group).await?;
-        match self.shared.with(|it| it.has_switched_rules) {
-            true => self.submit_group(group.calls.len(), Entry::Signed(group, signature)).await,
-            false => self.call_numbered(group).await,
+        if !self.has_switched_rules() {
+            return self.call_numbered(group).await;
         }
+        self.submit_group(group.calls.len(), Entry::Signed(group, signature)).await
     }
 
     /// The longest call that the key space takes now: [`Program::CALL_BYTES_MAX`] from the switch
@@ -186,8 +193,7 @@ impl Space {
     pub async fn call_bytes_max(&self) -> Result<usize, Error> {
         // Only a key space that has caught up knows about the switch.
         self.read(|_| Ok(())).await?;
-        let has_switched = self.shared.with(|it| it.has_switched_rules);
-        Ok(if has_switched { self.long_call_bytes_max } else { CALL_BYTES_MAX })
+        Ok(if self.has_switched_rules() { self.long_call_bytes_max } else { CALL_BYTES_MAX })
     }
 
     /// The size of the database's file. The file reuses free pages, but only
@@ -217,7 +223,11 @@ impl Space {
     /// connected with enough of them, although they run, does it write a record.
     pub async fn catch_up(&self) -> Result<(), Error> {
         match self.linearizable_read_height().await? {
-            Some(height) if self.shared.with(|it| it.caught_up_height >= Some(height)) => Ok(()),
+            Some(height)
+                if self.shared.with(|progress| progress.caught_up_height >= Some(height)) =>
+            {
+                Ok(())
+            }
             Some(height) => {
                 self.read_until(move |_, at| Ok((at >= Some(height)).then_some(()))).await
             }
@@ -255,21 +265,21 @@ impl Space {
 
     /// Returns how many calls of each gateway have run, as of the end of a sealed block.
     pub async fn epoch(&self) -> Result<Epoch, Error> {
-        let at = move |state: &State<'_>, height| {
-            Ok(Epoch { height, ranges: ranges::next_call_numbers(state)? })
-        };
-        self.read_until(move |state, height| height.map(|height| at(state, height)).transpose())
-            .await
+        self.read_until(|state, height| {
+            let Some(height) = height else { return Ok(None) };
+            Ok(Some(Epoch { height, ranges: ranges::next_call_numbers(state)? }))
+        })
+        .await
     }
 
     /// Whether a call that is written now will run by the rules of the switch.
     pub fn has_switched_rules(&self) -> bool {
-        self.shared.with(|it| it.has_switched_rules)
+        self.shared.with(|progress| progress.has_switched_rules)
     }
 
     /// The current status of the key space.
     pub fn report(&self) -> Report {
-        self.shared.with(|it| it.report())
+        self.shared.with(|progress| progress.report())
     }
 
     /// Waits until the key space has stopped on this member, and returns the reason.
@@ -279,8 +289,10 @@ impl Space {
     }
 
     async fn check_length(&self, bytes: usize) -> Result<(), Error> {
-        let fits = bytes <= CALL_BYTES_MAX || bytes <= self.call_bytes_max().await?;
-        fits.then_some(()).ok_or(Error::TooLong)
+        if bytes > CALL_BYTES_MAX && bytes > self.call_bytes_max().await? {
+            return Err(Error::TooLong);
+        }
+        Ok(())
     }
 
     /// Fails unless the group fits a record, or has only one call and that may span records.
@@ -306,12 +318,14 @@ impl Space {
         self.check_node_caught_up()?;
         let (answer, answered) = channel::bounded(1);
         let reader = move |state: &mut State<'_>, height| {
-            let found = match (!answer.is_closed()).then(|| find(state, height)) {
-                None => return Ok(true),
-                Some(Ok(None)) => return Ok(false),
-                Some(Ok(Some(found))) => Ok(found),
-                Some(Err(Fault::Refused(reason))) => Err(Error::Refused(reason)),
-                Some(Err(broken @ Fault::Broken(_))) => return Err(broken),
+            if answer.is_closed() {
+                return Ok(true);
+            }
+            let found = match find(state, height) {
+                Ok(None) => return Ok(false),
+                Ok(Some(found)) => Ok(found),
+                Err(Fault::Refused(reason)) => Err(Error::Refused(reason)),
+                Err(broken @ Fault::Broken(_)) => return Err(broken),
             };
             let _ = answer.try_send(found);
             Ok(true)
@@ -371,16 +385,18 @@ impl Space {
     /// Fails while the node is behind the state: a read could return values that the network has
     /// lost, and a call would be sealed but not run.
     fn check_node_caught_up(&self) -> Result<(), Error> {
-        self.shared
-            .with(|it| it.node_behind_reason.clone())
-            .map_or(Ok(()), |why| Err(unavailable(why)))
+        match self.shared.with(|progress| progress.node_behind_reason.clone()) {
+            Some(why) => Err(unavailable(why)),
+            None => Ok(()),
+        }
     }
 
     /// The error for a caller whose request was dropped without a reply.
     fn stop_error(&self) -> Error {
-        self.shared
-            .with(|it| it.stopped.clone())
-            .map_or_else(|| unavailable("the key space is still starting"), Error::Stopped)
+        match self.shared.with(|progress| progress.stopped.clone()) {
+            Some(why) => Error::Stopped(why),
+            None => unavailable("the key space is still starting"),
+        }
     }
 }
 
@@ -407,7 +423,7 @@ impl<L: Log> NodeThread<L> {
             shared,
             ..
         } = &self;
-        let topic = shared.with(|it| it.report.topic.clone());
+        let topic = shared.with(|progress| progress.report.topic.clone());
         let retry_pause = Duration::from_secs(2);
         let follower = LogFollower {
             log,
@@ -426,19 +442,26 @@ impl<L: Log> NodeThread<L> {
             shared,
             network_info: Default::default(),
         };
-        let write = |lane, queue| writer::run(log, &topic, lane, queue, executor_inputs);
+
         // Separate tasks, so that a wake-up polls only the future that it is for.
         let executor = smol::LocalExecutor::new();
         let tasks = [
             executor.spawn(follower.run(&topic)),
-            executor.spawn(write(Lane::Ordinary, &calls.1)),
-            executor.spawn(write(Lane::Urgent, &self.urgent_calls)),
+            executor.spawn(writer::run(log, &topic, Lane::Ordinary, &calls.1, executor_inputs)),
+            executor.spawn(writer::run(
+                log,
+                &topic,
+                Lane::Urgent,
+                &self.urgent_calls,
+                executor_inputs,
+            )),
             executor.spawn(PartWriter { log, calls: &calls.0 }.run(long_calls)),
             executor.spawn(self.serve_read_heights()),
             executor.spawn(self.quorum_checker.run(log)),
             executor.spawn(checker.run()),
         ];
         smol::block_on(executor.run(executor_ended.recv())).unwrap_or_default();
+
         drop((tasks, executor));
         for queue in [&calls.1, &self.urgent_calls, long_calls] {
             queue.close();
@@ -458,17 +481,19 @@ impl<L: Log> NodeThread<L> {
                     .collect();
             let height = self.log.fresh_if_possible().await;
             // A reader may have gone.
-            all.iter().for_each(|read| _ = read.try_send(height.clone()));
+            for read in &all {
+                let _ = read.try_send(height.clone());
+            }
         }
     }
 }
 
 fn set_stopped(shared: &SharedProgress, why: String) {
-    shared.with(|it| it.stopped = Some(why));
+    shared.with(|progress| progress.stopped = Some(why));
 }
 
 fn send_last_report(log: &impl Log, shared: &SharedProgress) {
-    let report = shared.with(|it| it.report());
+    let report = shared.with(|progress| progress.report());
     // The node may have stopped, too.
     let _ = smol::block_on(within(LAST_REPORT_TIMEOUT, log.report(&report)));
 }
@@ -476,10 +501,9 @@ fn send_last_report(log: &impl Log, shared: &SharedProgress) {
 /// The topic of the records of a space, or what is wrong with its name.
 pub fn topic(program: &str, name: &str) -> Result<String, String> {
     let most = TOPIC_BYTES_MAX.saturating_sub(program.len() + 1);
-    let is_plain =
-        |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-_".contains(&byte);
-    match (1..=most).contains(&name.len()) && name.bytes().all(is_plain) {
-        true => Ok(format!("{program}:{name}")),
-        false => Err(format!("a name has 1 to {most} small letters, digits, - and _")),
+    let is_plain = name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_'));
+    if !is_plain || !(1..=most).contains(&name.len()) {
+        return Err(format!("a name has 1 to {most} small letters, digits, - and _"));
     }
+    Ok(format!("{program}:{name}"))
 }

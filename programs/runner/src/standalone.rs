@@ -23,7 +23,9 @@ pub fn with_state<P: Program, T>(
 
 /// Writes a call and waits for its seal. Only a running key space learns the call's result.
 pub async fn write_call(log: &impl Log, topic: &str, call: Vec<u8>) -> Result<(), Error> {
-    (call.len() <= CALL_BYTES_MAX).then_some(()).ok_or(Error::TooLong)?;
+    if call.len() > CALL_BYTES_MAX {
+        return Err(Error::TooLong);
+    }
     write_batch(log, topic, vec![Entry::Call(call)]).await
 }
 
@@ -35,7 +37,9 @@ pub async fn write_calls(
 ) -> Result<(), Error> {
     let entries: Vec<Entry> = calls.into_iter().map(Entry::Call).collect();
     let bytes: usize = entries.iter().map(Entry::bytes).sum();
-    (bytes <= CALL_BYTES_MAX).then_some(()).ok_or(Error::TooLong)?;
+    if bytes > CALL_BYTES_MAX {
+        return Err(Error::TooLong);
+    }
     write_batch(log, topic, entries).await
 }
 
@@ -55,11 +59,13 @@ pub async fn find_call<T>(
         ChainStreamItem::Switch(_) | ChainStreamItem::Block { .. } => {}
         ChainStreamItem::News(News::Through(_)) => _ = sender.try_send(None),
         ChainStreamItem::News(News::Record(record)) => {
-            let entries = Batch::parse(&record.text).map(|it| it.entries).unwrap_or_default();
+            let entries = Batch::parse(&record.text).map(|batch| batch.entries).unwrap_or_default();
             let first = entries
                 .iter()
-                .find_map(|it| if let Entry::Call(call) = it { find(call) } else { None });
-            first.into_iter().for_each(|it| _ = sender.try_send(Some(it)));
+                .find_map(|entry| if let Entry::Call(call) = entry { find(call) } else { None });
+            if first.is_some() {
+                let _ = sender.try_send(first);
+            }
         }
     };
     async { Ok(found.recv().await.ok().flatten()) }

@@ -109,7 +109,8 @@ impl<'a> State<'a> {
         meter.spend(fuel::read_cost(0))?;
         Ok(self.range_in(Table::Rows, from, below)?.map(move |row| {
             let row = row?;
-            meter.spend(fuel::read_cost(row.1.len())).map(|()| row)
+            meter.spend(fuel::read_cost(row.1.len()))?;
+            Ok(row)
         }))
     }
 
@@ -247,7 +248,7 @@ impl<'a> State<'a> {
         }
         let before = self.total_row_bytes;
         self.set_or_delete_in(Table::Rows, key, value)?;
-        let new = value.map_or(0, |it| key.len() + it.len());
+        let new = row_bytes(key, value);
         let old = usize::try_from((before + new as u64).saturating_sub(self.total_row_bytes))
             .unwrap_or(0);
         self.meter.spend(fuel::write_cost(old + new))
@@ -260,13 +261,14 @@ impl<'a> State<'a> {
         value: Option<&[u8]>,
     ) -> Result<Option<Vec<u8>>, Fault> {
         let old = self.value_in(table, key)?.map(<[u8]>::to_vec);
-        let (rows, txn) = (self.database.table(table), self.txn_mut()?);
+        let rows = self.database.table(table);
+        let txn = self.txn_mut()?;
         match value {
             Some(value) => rows.put(txn, key, value)?,
             None => _ = rows.delete(txn, key)?,
         }
-        let size = |value: Option<&[u8]>| value.map_or(0, |it| key.len() + it.len());
-        let (new_bytes, old_bytes) = (size(value), size(old.as_deref()));
+        let new_bytes = row_bytes(key, value);
+        let old_bytes = row_bytes(key, old.as_deref());
         self.changes_in_txn += 1 + (new_bytes + old_bytes) / BYTES_PER_CHANGE;
         if table == Table::Rows {
             self.total_row_bytes =
@@ -279,24 +281,27 @@ impl<'a> State<'a> {
         if self.changes_in_txn < self.database.tuning.changes_before_spill {
             return Ok(());
         }
-        let (database, mut txn) =
-            (self.database, self.txn.take().ok_or_else(lost_transaction_error)?);
+        let database = self.database;
+        let mut txn = self.txn.take().ok_or_else(lost_transaction_error)?;
         for change in self.undo_log_in_memory.drain(..) {
-            let (number, change) = (self.spilled_undo_entries.to_be_bytes(), encode(&change));
+            let number = self.spilled_undo_entries.to_be_bytes();
+            let change = encode(&change);
             database.undo.put_with_flags(&mut txn, PutFlags::APPEND, &number, &change)?;
             self.spilled_undo_entries += 1;
         }
         database.commit(txn)?;
-        (self.txn, self.changes_in_txn, self.has_partial_commit) =
-            (Some(database.env.write_txn()?), 0, true);
+        self.txn = Some(database.env.write_txn()?);
+        self.changes_in_txn = 0;
+        self.has_partial_commit = true;
         Ok(())
     }
 
     /// Takes the last spilled change out of the database.
     fn pop_spilled(&mut self) -> Result<UndoEntry, Fault> {
         self.spilled_undo_entries -= 1;
-        let (undo, number, txn) =
-            (self.database.undo, self.spilled_undo_entries.to_be_bytes(), self.txn_mut()?);
+        let undo = self.database.undo;
+        let number = self.spilled_undo_entries.to_be_bytes();
+        let txn = self.txn_mut()?;
         let change = decode(undo.get(txn, &number)?.unwrap_or_default())?;
         undo.delete(txn, &number)?;
         Ok(change)
@@ -323,6 +328,11 @@ pub(crate) fn open_database(
     state.roll_back()?;
     state.commit_with_head(&head)?;
     Ok((database, head))
+}
+
+/// The size of a key with its value, or 0 if it has no value.
+fn row_bytes(key: &[u8], value: Option<&[u8]>) -> usize {
+    value.map_or(0, |value| key.len() + value.len())
 }
 
 fn lost_transaction_error() -> Fault {

@@ -47,7 +47,8 @@ pub(crate) async fn run(
     inputs: &Sender<ExecutorInput>,
 ) {
     let mut left_over: Option<(Entry, ReplySender)> = None;
-    let (mut expected, mut until) = (0, Instant::now());
+    let mut expected = 0;
+    let mut until = Instant::now();
     let mut budget = QuotaBudget::default();
     loop {
         if left_over.is_none() {
@@ -58,10 +59,14 @@ pub(crate) async fn run(
         if lane == Lane::Ordinary {
             budget.refresh(log).await;
         }
-        left_over = left_over.filter(|it| !it.1.is_closed()).or_else(|| next_awaited(calls));
-        let (mut texts, mut waiting, mut key) = (Vec::new(), Vec::new(), String::new());
+        left_over =
+            left_over.filter(|(_, answer)| !answer.is_closed()).or_else(|| next_awaited(calls));
+
+        let mut texts = Vec::new();
+        let mut waiting = Vec::new();
+        let mut key = String::new();
         while texts.len() < RECORDS_PER_REQUEST_MAX
-            && left_over.as_ref().is_some_and(|it| budget.may_begin_record(it.0.bytes()))
+            && left_over.as_ref().is_some_and(|(entry, _)| budget.may_begin_record(entry.bytes()))
         {
             let (entries, answers) = fill_batch(&mut left_over, calls, &mut budget);
             let batch = Batch::new(entries);
@@ -83,18 +88,19 @@ pub(crate) async fn run(
             }
             continue;
         }
+
         let begun = Instant::now();
         let written = match lane {
             Lane::Ordinary => write_with_retries(log, topic, &key, &texts).await,
             Lane::Urgent => write_urgently(log, topic, &key, &texts).await,
         };
         if let Err(error) = written {
-            for answer in waiting.iter().filter_map(|it| it.upgrade()) {
+            for answer in waiting.iter().filter_map(|answer| answer.upgrade()) {
                 let _ = answer.try_send(Ok(Err(error.clone())));
             }
         }
         // A client that has its result may have called again already, and must count only once.
-        let unanswered = waiting.iter().filter(|it| it.upgrade().is_some()).count();
+        let unanswered = waiting.iter().filter(|answer| answer.upgrade().is_some()).count();
         expected = waiting.len().max(unanswered + calls.len());
         until = Instant::now() + LINGER_MAX.min(begun.elapsed() / 2);
     }
@@ -103,14 +109,16 @@ pub(crate) async fn run(
 /// Waits until the queue and the call that was taken from it make `expected` calls.
 #[allow(clippy::disallowed_methods, reason = "the time decides only how calls are packed")]
 async fn linger<T>(calls: &Receiver<T>, expected: usize, until: Instant) {
-    let (mut count, mut last_call_at) = (calls.len(), Instant::now());
+    let mut count = calls.len();
+    let mut last_call_at = Instant::now();
     while 1 + count < expected
         && !calls.is_full()
         && Instant::now() < until.min(last_call_at + LINGER_SILENCE)
     {
         Timer::after(LINGER_STEP).await;
         if calls.len() > count {
-            (count, last_call_at) = (calls.len(), Instant::now());
+            count = calls.len();
+            last_call_at = Instant::now();
         }
     }
 }
@@ -139,11 +147,17 @@ fn fill_batch(
     calls: &Receiver<(Entry, ReplySender)>,
     budget: &mut QuotaBudget,
 ) -> (Vec<Entry>, Vec<ReplySender>) {
-    let (mut entries, mut answers, mut bytes) = (Vec::new(), Vec::new(), 0);
-    let fits = |bytes| bytes <= CALL_BYTES_MAX && budget.fits(bytes);
-    while let Some((entry, answer)) = next.take_if(|(it, _)| bytes == 0 || fits(bytes + it.bytes()))
-    {
-        bytes += entry.bytes();
+    let mut entries = Vec::new();
+    let mut answers = Vec::new();
+    let mut bytes = 0;
+    while let Some((entry, answer)) = next.take() {
+        let total = bytes + entry.bytes();
+        let fits = bytes == 0 || total <= CALL_BYTES_MAX && budget.fits(total);
+        if !fits {
+            *next = Some((entry, answer));
+            break;
+        }
+        bytes = total;
         entries.push(entry);
         answers.push(answer);
         *next = next_awaited(calls);
