@@ -110,7 +110,7 @@ impl Catalog {
     /// This member's changes that the others cannot find in the chain yet.
     pub(crate) fn own_unsealed(&self) -> impl Iterator<Item = FrameItem> {
         self.lists.get(&self.own_key).into_iter().flat_map(|list| {
-            let unsealed = list.entries.values().filter(|entry| entry.0 > list.sealed_number);
+            let unsealed = list.entries.values().filter(|(number, _)| *number > list.sealed_number);
             unsealed.map(|(number, record)| FrameItem::Unsealed {
                 number: *number,
                 text: record.to_text(),

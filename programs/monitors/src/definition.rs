@@ -319,9 +319,11 @@ impl fmt::Display for Check {
 /// Whether a text can name a monitor: any visible line that is safe for a terminal. Browsers drop
 /// `.` and `..` from the path of a URL, so a name needs more than dots.
 pub fn is_name(text: &str) -> bool {
-    text.contains(|character: char| {
+    let has_visible_part = text.contains(|character: char| {
         character != '.' && !character.is_whitespace() && !is_invisible(character)
-    }) && text.trim() == text
+    });
+    has_visible_part
+        && text.trim() == text
         && text.len() <= NAME_BYTES_MAX
         && text.chars().count() <= NAME_CHARS_MAX
         && !text.contains(is_active)

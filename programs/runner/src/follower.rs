@@ -162,13 +162,8 @@ impl<L: Log> LogFollower<'_, L> {
     async fn restore_snapshot(&mut self, is_needed: bool) -> Result<(), Error> {
         let report = self.shared.with(|progress| progress.report());
         let mut why = unavailable("too few members hold one");
-        for snapshot in self
-            .log
-            .report(&report)
-            .await?
-            .snapshots
-            .iter()
-            .filter(|snapshot| snapshot.height > report.height)
+        let outlook = self.log.report(&report).await?;
+        for snapshot in outlook.snapshots.iter().filter(|snapshot| snapshot.height > report.height)
         {
             if let Err(error) = self.ensure_downloaded(snapshot, is_needed).await {
                 why = error;

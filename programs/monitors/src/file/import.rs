@@ -58,10 +58,10 @@ pub fn plan_import(
             Err(LineError(section.line_of(key), RequestError::new(message, action)))
         };
         let name = fold_name(&wanted.request.name);
-        if listed.iter().any(|monitor| fold_name(&monitor.0.name) == name) {
+        if listed.iter().any(|(other, _)| fold_name(&other.name) == name) {
             return refuse("name", "an earlier monitor has the same name", "rename one of them");
         }
-        let old = others.iter().position(|monitor| fold_name(&monitor.0.name) == name);
+        let old = others.iter().position(|(other, _)| fold_name(&other.name) == name);
         let old = old.map(|at| others.remove(at));
         let new =
             define(&wanted, old, context).map_err(|error| locate(error, section, old, context))?;
@@ -72,7 +72,7 @@ pub fn plan_import(
         }
         // The reports of one job would hide that the other has stopped.
         let mut rest = listed.iter().chain(staying.iter().copied());
-        if new.0.is_job() && rest.any(|monitor| monitor.0.check == new.0.check) {
+        if new.0.is_job() && rest.any(|(other, _)| other.check == new.0.check) {
             return refuse("secret", "another job has the same secret", "give it to only one job");
         }
         plan.include(&wanted, old, &new);
