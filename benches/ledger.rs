@@ -23,7 +23,7 @@ use hypernode_core::types::hash::hash;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::PowAddress;
 use hypernode_core::types::rng::Rng;
-use hypernode_node::disk::ledger::Watch;
+use hypernode_node::disk::ledger::LedgerPoller;
 use rusqlite::{Connection, params};
 use rustix::time::{ClockId, clock_gettime};
 
@@ -132,7 +132,7 @@ fn follow(path: &Path) -> Result<()> {
     let (folder, started) = (tempfile::tempdir()?, Instant::now());
     let mut follower = LedgerFollower::new(Rc::new(Network::main()));
     let before = anonymous_kib()?;
-    let mut watch = Watch::new(path, folder.path(), 180_000);
+    let mut watch = LedgerPoller::new(path, folder.path(), 180_000);
     let (mut peak, mut longest, mut looks) = (before, [Duration::ZERO; 2], 0_u64);
     loop {
         let (time, end) = look(&mut watch, &mut follower)?;
@@ -182,7 +182,7 @@ fn follow(path: &Path) -> Result<()> {
 fn second_start(path: &Path, folder: &Path, first: &LedgerFollower) -> Result<Duration> {
     let begun = cpu_time(ClockId::ThreadCPUTime);
     let mut follower = LedgerFollower::new(Rc::new(Network::main()));
-    let mut watch = Watch::new(path, folder, 180_000);
+    let mut watch = LedgerPoller::new(path, folder, 180_000);
     while !look(&mut watch, &mut follower)?.1 {}
     let took = cpu_time(ClockId::ThreadCPUTime) - begun;
     if follower.registry() == first.registry() { Ok(took) } else { Err("another registry".into()) }
@@ -190,7 +190,7 @@ fn second_start(path: &Path, folder: &Path, first: &LedgerFollower) -> Result<Du
 
 /// Polls the ledger once and applies the news, which blocks a node's loop. Returns the CPU time,
 /// the wall time, and whether the end was reached.
-fn look(watch: &mut Watch, follower: &mut LedgerFollower) -> Result<([Duration; 2], bool)> {
+fn look(watch: &mut LedgerPoller, follower: &mut LedgerFollower) -> Result<([Duration; 2], bool)> {
     let (cpu, wall) = (cpu_time(ClockId::ThreadCPUTime), Instant::now());
     let event = watch.look(follower);
     let mut end = false;

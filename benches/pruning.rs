@@ -11,7 +11,7 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use hypernode_core::contract::tables::{self, Batch, Reader, Table};
+use hypernode_core::contract::tables::{self, Batch, DbView, Table};
 use hypernode_core::retention::policy::Keep;
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::clock::DAY_MS;
@@ -56,7 +56,7 @@ fn mib(bytes: u64) -> String {
 fn friends() {
     let mut mesh = Mesh::new(5, 10, 5, 4 * 1_440);
     (1..5).for_each(|node| mesh.engine(node).set_keep(Keep::For(DAY_MS / 4)));
-    let rows = |db: &dyn Reader| {
+    let rows = |db: &dyn DbView| {
         let all = Table::ALL.into_iter().flat_map(|table| tables::entries(db, table, Vec::new()));
         all.map(|(key, value)| (key.len() + value.len()) as u64).sum::<u64>()
     };

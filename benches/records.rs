@@ -15,14 +15,14 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use hypernode_core::contract::event::{Input, Request, RequestId, WriteOrder};
+use hypernode_core::contract::event::{Input, Request, RequestId, WriteRequest};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::types::clock::{Monotonic, Now, Timestamp};
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::network::Network;
 use hypernode_node::disk::lmdb::Store;
 use hypernode_node::disk::sign_state_file::SignStateFile;
-use hypernode_node::engine::{Engine, Parts};
+use hypernode_node::engine::{Engine, EngineParts};
 use hypernode_node::host::clock::SystemClock;
 use hypernode_node::http::api::{ApiContext, serve};
 use hypernode_node::net::connection_limits::Refused;
@@ -79,7 +79,7 @@ fn open(dir: &Path, ms: u64) -> Result<Engine> {
          [[founders]]\nname = \"anna\"\npublic_key = \"{}\"\n",
         key.public()
     ))?);
-    let parts = Parts {
+    let parts = EngineParts {
         store: Store::open(&dir.join("data"), network.id(), 1 << 30)?,
         guard: SignStateFile::begin(&dir.join("sign"), network.id(), key.public())?,
         network,
@@ -103,7 +103,8 @@ fn forge(engine: &mut Engine, ms: &mut u64, blocks: u64) -> Result<()> {
         engine.step(at(*ms), Input::Wake, Vec::new());
         if *ms / 1000 > second {
             let topic = if second == 100 { "rare/one" } else { "common" }.to_owned();
-            let order = WriteOrder { topic, content: "a note".to_owned(), number: None, key: None };
+            let order =
+                WriteRequest { topic, content: "a note".to_owned(), number: None, key: None };
             let (id, request) = (RequestId(*ms), Request::Write(Box::new(order)));
             engine.step(at(*ms), Input::Request { id, request }, Vec::new());
         }

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use hypernode_core::contract::event::{Input, PeerId};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::key::{SecretKey, Verifier};
-use hypernode_core::types::message::{Hello, Message};
+use hypernode_core::types::message::{Hello, PeerMessage};
 use hypernode_core::types::network::Network;
 use hypernode_node::host::clock::SystemClock;
 use hypernode_node::memory::MemoryClass;
@@ -73,12 +73,12 @@ async fn stay(mut tcp: Tcp, network: Rc<Network>, nodes: Vec<Endpoint>, key: Sec
             Input::Connected { peer, endpoint, channel, .. } => {
                 peers.insert(peer, endpoint);
                 let hello = Hello::sign(&key, &network.id(), (&channel, true), &verifier);
-                tcp.send(&[peer], &Message::Hello(hello));
+                tcp.send(&[peer], &PeerMessage::Hello(hello));
                 None
             }
             Input::Received { peer, message, .. } => {
-                if let Message::Ping { nonce } = *message {
-                    tcp.send(&[peer], &Message::Pong { nonce, clock: clock.now().wall });
+                if let PeerMessage::Ping { nonce } = *message {
+                    tcp.send(&[peer], &PeerMessage::Pong { nonce, clock: clock.now().wall });
                 }
                 None
             }

@@ -7,12 +7,12 @@
 use std::ffi::OsString;
 
 use argh::{ArgsInfo, CommandInfoWithArgs, EarlyExit, FromArgs, SubCommandInfo};
-pub use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::home;
-use hypernode_base::side_command::Invocation;
-use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+pub use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::home;
+use hypernode_cli_support::side_command::Invocation;
+use hypernode_cli_support::text::output::{Output, print_stderr};
 use hypernode_units::date;
 
 use crate::side_products::{SIDE_PRODUCTS, left_out};
@@ -286,7 +286,7 @@ fn help_or_usage_error(
     } else {
         reword_usage_error(text)
     };
-    Err(Failure::new(Exit::Usage, "usage", message).action(help))
+    Err(CommandError::new(Exit::Usage, "usage", message).action(help))
 }
 
 fn suggest_for_unknown_word(word: &str, line: &CommandLine<'_>) -> Option<String> {
@@ -299,7 +299,7 @@ fn suggest_for_unknown_word(word: &str, line: &CommandLine<'_>) -> Option<String
 }
 
 /// `members` takes a mistyped subcommand for a name, so only the node's answer reveals the typo.
-fn suggest_for_unknown_member(failure: Failure, line: &CommandLine<'_>) -> Failure {
+fn suggest_for_unknown_member(failure: CommandError, line: &CommandLine<'_>) -> CommandError {
     let is_unknown = failure.has_code("no_member") && line.command_words() == ["members"];
     if is_unknown
         && let Some(name) = line.last_argument()
@@ -336,7 +336,7 @@ fn reword_invalid_value(text: &str) -> Option<String> {
     matches!(kind, "option" | "positional argument").then(|| format!("{name}: {why}"))
 }
 
-fn report_failure(failure: &Failure, json: bool, out: &mut Output) -> Exit {
+fn report_failure(failure: &CommandError, json: bool, out: &mut Output) -> Exit {
     let exit = failure.exit();
     if exit == Exit::Done {
         return exit;

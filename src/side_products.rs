@@ -3,8 +3,8 @@
 //! This is the only file that names their packages. Without the feature `side-products`, as in a
 //! coin's build, `left_out` answers in their place.
 
-use hypernode_base::input::api::ApiClient;
-use hypernode_base::side_command::{SideCommand, Syntax};
+use hypernode_cli_support::input::api::ApiClient;
+use hypernode_cli_support::side_command::{SideCommand, Syntax};
 use hypernode_node::http::api::app::MountedApp;
 use hypernode_services::watch::side_alerts::SideAlerts;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use hypernode_core::blocks::mempool::Mempool;
 use hypernode_core::types::codec;
 use hypernode_core::types::hash::hash;
-use hypernode_core::types::message::{FRAME_HEAD, IDS_MAX, Message, parse_head};
+use hypernode_core::types::message::{FRAME_HEAD, IDS_MAX, PeerMessage, parse_head};
 use hypernode_core::types::tx::Tx;
 
 use crate::sample::Sample;
@@ -26,7 +26,7 @@ pub fn figures() {
     let (mut accepted, mut checked, mut bare) = (Vec::new(), Vec::new(), Vec::new());
     let again = Sample::new(&[1; SENDERS]);
     for batch in messages.as_chunks::<IDS_MAX>().0 {
-        let frame = Message::Messages(batch.to_vec()).to_frame();
+        let frame = PeerMessage::Messages(batch.to_vec()).to_frame();
         accepted.push(timed(|| {
             for tx in read(&frame) {
                 let id = tx.id();
@@ -64,8 +64,8 @@ pub fn figures() {
 fn read(frame: &[u8]) -> Vec<Tx> {
     let (head, body) = frame.split_at(FRAME_HEAD);
     let (kind, _) = parse_head(head.try_into().expect("five bytes")).expect("within its limit");
-    match Message::from_body(kind, body) {
-        Ok(Some(Message::Messages(list))) => list,
+    match PeerMessage::from_body(kind, body) {
+        Ok(Some(PeerMessage::Messages(list))) => list,
         other => unreachable!("messages were sent, not {other:?}"),
     }
 }

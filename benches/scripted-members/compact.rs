@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use hypernode_core::types::hash::TxId;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::message::compact::{CompactMessage, Positions, Series, VotersTag};
 use hypernode_core::types::tx::{Statement, TxKey};
 
@@ -41,9 +41,9 @@ pub fn fetch(peer: &mut Peer, chain: &Chain, series: Series, positions: &Positio
 }
 
 /// The answer to the node's request.
-pub fn deliver(chain: &Chain, series: &Series, positions: &Positions) -> Message {
+pub fn deliver(chain: &Chain, series: &Series, positions: &Positions) -> PeerMessage {
     let ids = positions.iter().filter_map(|position| id_at(chain, series, position));
-    Message::Messages(ids.map(|id| chain.messages[&id].clone()).collect())
+    PeerMessage::Messages(ids.map(|id| chain.messages[&id].clone()).collect())
 }
 
 fn id_at(chain: &Chain, series: &Series, position: u16) -> Option<TxId> {

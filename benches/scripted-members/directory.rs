@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::peer_record::{
     AddressMessage, BUCKETS, PeerRecord, PortState, RECORDS_MAX,
 };
@@ -28,8 +28,11 @@ impl Directory {
         directory
     }
 
-    pub fn summary(&self, coin: &Coin) -> Message {
-        Message::Addresses(AddressMessage::Summary { yours: coin.node.ip, digests: self.digests })
+    pub fn summary(&self, coin: &Coin) -> PeerMessage {
+        PeerMessage::Addresses(AddressMessage::Summary {
+            yours: coin.node.ip,
+            digests: self.digests,
+        })
     }
 
     pub fn answer(&mut self, message: AddressMessage) -> Vec<AddressMessage> {

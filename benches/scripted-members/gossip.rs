@@ -1,7 +1,7 @@
 //! How the peers pass things on. This follows `docs/protocol/`, and decides how many duplicates the
 //! node gets. Times are shares of the slot, so that short slots change no count.
 
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::seal::Vote;
 
@@ -29,8 +29,13 @@ const REQUESTS_PER_STEP: u64 = 16;
 
 /// The frames in which one peer passes new votes of others on to the node. It forwards only those
 /// of its own peers.
-pub fn forward_votes(votes: &[Vote], voters: u64, rng: &mut Rng) -> Vec<Message> {
-    votes.iter().filter(|_| rng.below(voters) < VOTE_FANOUT).copied().map(Message::Vote).collect()
+pub fn forward_votes(votes: &[Vote], voters: u64, rng: &mut Rng) -> Vec<PeerMessage> {
+    votes
+        .iter()
+        .filter(|_| rng.below(voters) < VOTE_FANOUT)
+        .copied()
+        .map(PeerMessage::Vote)
+        .collect()
 }
 
 /// Whether a peer lacks a vote when it asks.

@@ -6,7 +6,7 @@ use hypernode_core::types::checkpoint::{Registered, registry_digest};
 use hypernode_core::types::clock::{Round, Timestamp};
 use hypernode_core::types::codec;
 use hypernode_core::types::hash::Hash;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::message::compact::{CompactMessage, RegistryChanges};
 use hypernode_core::types::message::inquiry::{InquiryMessage, Question};
 use hypernode_core::types::message::reading::ReadingMessage;
@@ -39,13 +39,13 @@ pub fn registry_parts(coin: &Coin, digest: Hash) -> impl Iterator<Item = Reading
 }
 
 /// The answer to a node that asks how a registry differs from the one that it holds.
-pub fn changes(coin: &Coin, chain: &Chain, digest: Hash, since: Hash) -> Vec<Message> {
+pub fn changes(coin: &Coin, chain: &Chain, digest: Hash, since: Hash) -> Vec<PeerMessage> {
     if since != chain.sealed.checkpoint.registry {
-        return registry_parts(coin, digest).map(Message::Reading).collect();
+        return registry_parts(coin, digest).map(PeerMessage::Reading).collect();
     }
     let changes =
         RegistryChanges::between(&chain.sealed.state.registry, registry_with(coin, digest));
-    vec![Message::Compact(CompactMessage::Changes { registry: digest, changes })]
+    vec![PeerMessage::Compact(CompactMessage::Changes { registry: digest, changes })]
 }
 
 fn registry_with(coin: &Coin, digest: Hash) -> &[Registered] {

@@ -11,7 +11,7 @@ use std::os::fd::{AsFd, BorrowedFd};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::message::compact::CompactMessage;
-use hypernode_core::types::message::{FRAME_HEAD, Message, parse_head};
+use hypernode_core::types::message::{FRAME_HEAD, PeerMessage, parse_head};
 use hypernode_node::net::noise::{Channel, Handshake, Preamble, Role, StaticKey};
 use rustix::net::{AddressFamily, SocketType, bind, connect, socket};
 use serde::Serialize;
@@ -67,12 +67,12 @@ impl Link {
         self.channel.as_ref().map(|it| it.hash)
     }
 
-    pub fn send(&mut self, message: &Message) {
+    pub fn send(&mut self, message: &PeerMessage) {
         self.send_frame(message.to_frame());
     }
 
     pub fn send_compact(&mut self, message: &CompactMessage) {
-        self.send(&Message::Compact(message.clone()));
+        self.send(&PeerMessage::Compact(message.clone()));
     }
 
     pub fn send_frame(&mut self, frame: Vec<u8>) {

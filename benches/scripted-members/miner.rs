@@ -5,8 +5,8 @@ use std::path::Path;
 
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::Timestamp;
-use hypernode_core::types::pow::{COIN, OrderKind};
-use hypernode_node::disk::ledger::{DummyError, DummyLedger, Sent};
+use hypernode_core::types::pow::{COIN, RegistryRequestKind};
+use hypernode_node::disk::ledger::{DummyError, DummyLedger, DummyTransaction};
 
 use crate::coin::{Coin, FUNDING_HEIGHT};
 
@@ -38,8 +38,8 @@ impl Miner {
     }
 }
 
-fn funding(coin: &Coin, entry: &Registered) -> Sent {
-    Sent {
+fn funding(coin: &Coin, entry: &Registered) -> DummyTransaction {
+    DummyTransaction {
         sender: "faucet".to_owned(),
         recipient: entry.owner.to_string(),
         amount: i128::from(coin.network.collateral()) * COIN,
@@ -49,13 +49,13 @@ fn funding(coin: &Coin, entry: &Registered) -> Sent {
     }
 }
 
-fn registration(entry: &Registered) -> Sent {
-    Sent {
+fn registration(entry: &Registered) -> DummyTransaction {
+    DummyTransaction {
         sender: entry.owner.to_string(),
         recipient: entry.owner.to_string(),
         amount: 0,
         fee: 0,
-        operation: OrderKind::Register.operation().to_owned(),
+        operation: RegistryRequestKind::Register.operation().to_owned(),
         data: format!("{}:{}:{}", entry.ip, entry.port, entry.address),
     }
 }

@@ -6,7 +6,7 @@ use hypernode_core::types::clock::{Height, Timestamp};
 use hypernode_core::types::hash::TxId;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::relay::RelayMessage;
-use hypernode_core::types::message::{Hello, IDS_MAX, Message};
+use hypernode_core::types::message::{Hello, IDS_MAX, PeerMessage};
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::seal::Vote;
 
@@ -99,7 +99,7 @@ impl Peer {
         let Some(channel) = self.link.channel().filter(|_| !self.has_sent_hello) else { return };
         let (key, side) = (&coin.keys[self.member], (&channel, self.is_dialler()));
         let hello = Hello::sign(key, &coin.network.id(), side, &coin.verifier);
-        self.link.send(&Message::Hello(hello));
+        self.link.send(&PeerMessage::Hello(hello));
         self.has_sent_hello = true;
     }
 
@@ -107,10 +107,10 @@ impl Peer {
     pub fn greet(&mut self, coin: &Coin, chain: &Chain, now: Timestamp) {
         self.send_hello(coin);
         self.is_ready = true;
-        self.link.send(&Message::Floor(Height(0)));
-        self.link.send(&Message::Tip(chain.tip(coin, now)));
+        self.link.send(&PeerMessage::Floor(Height(0)));
+        self.link.send(&PeerMessage::Tip(chain.tip(coin, now)));
         let is_open = self.kind != Kind::Closed;
-        let port = Message::Relay(RelayMessage::Port { is_open });
+        let port = PeerMessage::Relay(RelayMessage::Port { is_open });
         self.link.send_frame(port.to_frame());
         self.begin_round(chain);
     }
@@ -140,7 +140,7 @@ impl Peer {
 
     /// Passes on votes that have just been cast. Its own one always goes to the node.
     pub fn pass_on(&mut self, votes: &[Vote], voters: u64) {
-        let own = votes.iter().filter(|it| it.voter == self.key).copied().map(Message::Vote);
+        let own = votes.iter().filter(|it| it.voter == self.key).copied().map(PeerMessage::Vote);
         for message in own.chain(gossip::forward_votes(votes, voters, &mut self.rng)) {
             self.link.send(&message);
         }
@@ -154,7 +154,7 @@ impl Peer {
         self.ping_due = Timestamp((turn + 1) * interval_ms - gossip::PING_LEAD_MS);
 
         if is_first || turn.is_multiple_of(2) == (self.key < coin.keys[NODE].public()) {
-            self.link.send(&Message::Ping { nonce: self.rng.next_u64() });
+            self.link.send(&PeerMessage::Ping { nonce: self.rng.next_u64() });
         }
     }
 
@@ -171,7 +171,7 @@ impl Peer {
         }
         let is_news = |id: &TxId| !self.node_messages.contains(id) && !self.lacking.contains(id);
         for ids in new.filter(is_news).collect::<Vec<TxId>>().chunks(IDS_MAX) {
-            self.link.send(&Message::Have(ids.to_vec()));
+            self.link.send(&PeerMessage::Have(ids.to_vec()));
         }
     }
 
@@ -180,8 +180,8 @@ impl Peer {
         let height = block.header.header.height;
         let peers = self.peer_count();
         if self.node_height >= height && gossip::asks_node_for_block(peers, &mut self.rng) {
-            self.link.send(&Message::Find { request: 0, locator: vec![block.header.point()] });
+            self.link.send(&PeerMessage::Find { request: 0, locator: vec![block.header.point()] });
         }
-        self.link.send(&Message::Tip(chain.tip(coin, now)));
+        self.link.send(&PeerMessage::Tip(chain.tip(coin, now)));
     }
 }

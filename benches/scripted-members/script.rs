@@ -14,7 +14,7 @@ use std::os::fd::{AsFd, BorrowedFd};
 
 use hypernode_core::rules::plan::is_on_dial_list;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
-use hypernode_core::types::message::{ByeReason, Message};
+use hypernode_core::types::message::{ByeReason, PeerMessage};
 use hypernode_core::types::rng::Rng;
 use hypernode_node::net::noise;
 use serde::Serialize;
@@ -197,10 +197,10 @@ impl Script {
         self.chain.begin_round(&self.coin, round);
         self.draw_diallers();
         self.dial_due = Timestamp(0);
-        let readings = Message::Reading(ledger::readings(&self.coin, &self.chain));
+        let readings = PeerMessage::Reading(ledger::readings(&self.coin, &self.chain));
         self.peers.retain_mut(|peer| {
             if peer.is_dialler() && !self.diallers.contains(&(peer.member, peer.kind)) {
-                peer.link.send(&Message::Bye(ByeReason::Rotation));
+                peer.link.send(&PeerMessage::Bye(ByeReason::Rotation));
                 peer.link.flush(&mut self.traffic);
                 return false;
             }
@@ -268,7 +268,7 @@ impl Script {
         let decided = self.instance.take_if(|it| it.advance(peers, self.is_stalled, now(), rng));
         let Some(Instance { voting, .. }) = decided else { return false };
         self.chain.adopt(voting.candidate.clone(), voting.quorum(&voting.commits));
-        let tip = Message::Tip(self.chain.tip(&self.coin, now()));
+        let tip = PeerMessage::Tip(self.chain.tip(&self.coin, now()));
         self.peers.iter_mut().filter(|peer| peer.is_ready).for_each(|peer| peer.link.send(&tip));
         self.decided = Some(voting);
         true

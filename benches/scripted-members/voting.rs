@@ -8,7 +8,7 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::compact::{
     CompactMessage, EqualVotes, PackedVotes, Positions, VotersTag,
 };
-use hypernode_core::types::message::{Message, VOTES_MAX};
+use hypernode_core::types::message::{PeerMessage, VOTES_MAX};
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::seal::{Proposal, Quorum, Step, Vote};
 
@@ -19,7 +19,7 @@ use crate::peers::Peer;
 pub struct Voting {
     pub candidate: Rc<Anchor>,
     /// None if the measured node is the proposer.
-    pub proposal: Option<Message>,
+    pub proposal: Option<PeerMessage>,
     pub prepares: Votes,
     pub commits: Votes,
 }
@@ -57,7 +57,7 @@ impl Voting {
         let proposal = proposer.and_then(|it| sign(Step::Propose, it));
         Voting {
             proposal: proposal.map(|vote| {
-                Message::Proposal(Box::new(Proposal { vote, checkpoint, prepared: None }))
+                PeerMessage::Proposal(Box::new(Proposal { vote, checkpoint, prepared: None }))
             }),
             prepares: if is_past { Votes::default() } else { sign_all(Step::Prepare) },
             commits: sign_all(Step::Commit),
@@ -79,17 +79,17 @@ impl Voting {
     }
 
     /// A peer's request for the votes that it lacks.
-    pub fn request(&self, rng: &mut Rng) -> Message {
+    pub fn request(&self, rng: &mut Rng) -> PeerMessage {
         let (prepares, commits) = (self.prepares.held_by_peer(rng), self.commits.held_by_peer(rng));
-        Message::WantVotes { index: self.index(), view: 0, prepares, commits }
+        PeerMessage::WantVotes { index: self.index(), view: 0, prepares, commits }
     }
 
     /// The request of a peer that is one answer short of a quorum of commits.
-    pub fn last_request(&self) -> Message {
+    pub fn last_request(&self) -> PeerMessage {
         let held = self.commits.quorum_size().saturating_sub(VOTES_MAX);
         let commits = bitmap(self.commits.positions[..held].iter().copied());
         let prepares = bitmap(self.prepares.positions.iter().copied());
-        Message::WantVotes { index: self.index(), view: 0, prepares, commits }
+        PeerMessage::WantVotes { index: self.index(), view: 0, prepares, commits }
     }
 
     /// Answers the node's request, if it lacks anything.

@@ -8,7 +8,7 @@ use hypernode_core::contract::discovery::Mapping;
 use hypernode_core::types::endpoint::Family;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::peer_record::AddressMessage;
 use libfuzzer_sys::fuzz_target;
 
@@ -24,8 +24,8 @@ fuzz_target!(|bytes: &[u8]| {
     if let Ok(host) = String::from_utf8_lossy(bytes).parse() {
         check(&host);
     }
-    if let Ok(Some(Message::Addresses(AddressMessage::Records(records)))) =
-        Message::from_body(26, bytes)
+    if let Ok(Some(PeerMessage::Addresses(AddressMessage::Records(records)))) =
+        PeerMessage::from_body(26, bytes)
     {
         for record in records {
             assert!((1..=3).contains(&record.hosts.len()));

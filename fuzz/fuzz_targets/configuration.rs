@@ -6,9 +6,9 @@
 use std::fmt::Write;
 use std::path::Path;
 
-use hypernode_base::input::config::Layers;
-use hypernode_base::input::config::fault::Source;
-use hypernode_base::input::config::raw::Raw;
+use hypernode_cli_support::input::config::Layers;
+use hypernode_cli_support::input::config::error::Source;
+use hypernode_cli_support::input::config::raw::Raw;
 use hypernode_node::settings::SettingKey;
 use libfuzzer_sys::fuzz_target;
 

@@ -3,10 +3,10 @@
 
 #![no_main]
 
-use hypernode_node::net::frame::{DecodeError, FrameDecoder, Owed};
+use hypernode_node::net::frame::{DecodeError, FrameDecoder, ExpectedResponses};
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::hash::{BlockHash, Hash};
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::point::Point;
 use libfuzzer_sys::fuzz_target;
 
@@ -19,14 +19,14 @@ fuzz_target!(|bytes: &[u8]| {
 });
 
 /// The messages of a stream, and why it ended early.
-fn cut(stream: &[u8], piece: usize, asked: usize) -> (Vec<(Message, u32)>, Option<DecodeError>) {
-    let owed = Owed::default();
+fn cut(stream: &[u8], piece: usize, asked: usize) -> (Vec<(PeerMessage, u32)>, Option<DecodeError>) {
+    let owed = ExpectedResponses::default();
     let above = Point { height: Height(1), hash: BlockHash(Hash([1; 32])) };
     for _ in 0..asked {
-        owed.asked(&Message::WantHeaders { request: 1, above });
-        owed.asked(&Message::WantBodies { request: 1, points: vec![above] });
-        owed.asked(&Message::WantSeals { request: 1, after: 0 });
-        owed.asked(&Message::WantState { request: 1, index: 1, part: 0 });
+        owed.asked(&PeerMessage::WantHeaders { request: 1, above });
+        owed.asked(&PeerMessage::WantBodies { request: 1, points: vec![above] });
+        owed.asked(&PeerMessage::WantSeals { request: 1, after: 0 });
+        owed.asked(&PeerMessage::WantState { request: 1, index: 1, part: 0 });
     }
     let mut decoder = FrameDecoder::new(owed);
     let mut messages = Vec::new();

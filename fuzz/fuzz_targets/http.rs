@@ -13,7 +13,7 @@ use std::task::{Context, Poll};
 
 use hypernode_node::disk::sign_state_file::SignStateFile;
 use hypernode_node::disk::lmdb::Store;
-use hypernode_node::engine::{Engine, Parts};
+use hypernode_node::engine::{Engine, EngineParts};
 use hypernode_node::host::clock::SystemClock;
 use hypernode_node::http::api::{ApiContext, Submission, serve};
 use hypernode_node::net::connection_limits::Refused;
@@ -123,7 +123,7 @@ impl Bench {
         let (built, limits) = (Timestamp(0), Limits::default());
         let listen = Endpoint { ip: Ipv4Addr::LOCALHOST.into(), port: 1 };
         let entry_points = Vec::new();
-        let parts = Parts {
+        let parts = EngineParts {
             network,
             key,
             built,

@@ -9,7 +9,7 @@
 use std::path::Path;
 
 use argh::{CommandInfoWithArgs, FlagInfoKind};
-use hypernode_base::global_options;
+use hypernode_cli_support::global_options;
 
 use super::taken_options;
 use crate::side_products::SIDE_PRODUCTS;

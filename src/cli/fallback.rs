@@ -9,9 +9,9 @@
 use std::fs;
 use std::path::Path;
 
-use hypernode_base::failure::Failure;
-use hypernode_base::input::config::{CONFIG_FILE_NAME, Layers, is_trusted_entry};
-use hypernode_base::text::output::shell_quote;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::input::config::{CONFIG_FILE_NAME, Layers, is_trusted_entry};
+use hypernode_cli_support::text::output::shell_quote;
 use hypernode_node::settings::SettingKey;
 use hypernode_services::devnet::files::Kind;
 use hypernode_services::rescue;
@@ -45,7 +45,7 @@ pub(crate) fn asks_devnet(line: &CommandLine<'_>) -> bool {
 }
 
 /// Says how to name the devnet, if a command has found no running node and has not asked that one.
-pub(crate) fn point_to_devnet(failure: Failure, line: &CommandLine<'_>) -> Failure {
+pub(crate) fn point_to_devnet(failure: CommandError, line: &CommandLine<'_>) -> CommandError {
     let is_unnamed = failure.is_not_running() && !line.has("--config") && !line.has("--api");
     if is_unnamed && has_trusted_devnet(Path::new("."), rustix::process::geteuid().as_raw()) {
         return failure
@@ -55,7 +55,7 @@ pub(crate) fn point_to_devnet(failure: Failure, line: &CommandLine<'_>) -> Failu
 }
 
 /// Says how to start the node that `--config` names, since a bare `run` would start another one.
-pub(crate) fn name_start_command(failure: Failure, config: Option<&Path>) -> Failure {
+pub(crate) fn name_start_command(failure: CommandError, config: Option<&Path>) -> CommandError {
     let Some(config) = config else { return failure };
     if !failure.is_not_running() || config.starts_with("/etc") {
         return failure;

@@ -5,12 +5,12 @@
 //!
 //! May import: nothing else of the commands.
 
-use hypernode_base::failure::CommandResult;
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::api::ApiClient;
-use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_cli_support::error::CommandResult;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::api::ApiClient;
+use hypernode_cli_support::text::output::{Output, print_stderr};
 use hypernode_core::report::health::Health;
-use hypernode_node::documents::StatusDocument;
+use hypernode_node::api_types::StatusDocument;
 
 /// The codes of the failures which say that something does not exist.
 const ABSENCE_CODES: [&str; 5] = ["not_found", "no_member", "no_request", "no_seal", "nobody"];

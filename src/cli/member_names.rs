@@ -4,8 +4,8 @@
 
 use std::path::Path;
 
-use hypernode_base::input::config::Layers;
-use hypernode_node::documents::MemberNames;
+use hypernode_cli_support::input::config::Layers;
+use hypernode_node::api_types::MemberNames;
 use hypernode_services::devnet::files::find_newcomer;
 
 use super::command_line::CommandLine;

@@ -3,8 +3,8 @@
 //!
 //! May import: nothing else of the commands.
 
-mod order;
 pub(super) mod read;
 pub(super) mod stamp;
+mod submission;
 pub(super) mod verify;
 pub(super) mod write;

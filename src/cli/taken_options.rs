@@ -3,7 +3,7 @@
 //! May import: nothing else of the commands.
 
 use argh::{CommandInfo, FlagInfo, FlagInfoKind};
-use hypernode_base::global_options::{ALL, API, CONFIG, Flag, JSON, api, config, json};
+use hypernode_cli_support::global_options::{ALL, API, CONFIG, Flag, JSON, api, config, json};
 
 use crate::side_products::SIDE_PRODUCTS;
 

@@ -1,7 +1,7 @@
 //! What a build without side products says when somebody asks for one.
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
 
 #[cfg(any(test, not(feature = "side-products")))]
 pub(super) mod app;
@@ -16,7 +16,7 @@ const ADVICE: &str = "run a second node with the full build, which is hypernode'
     \"A coin's build\" in docs/operate/install.md";
 
 /// The failure of a command or an option that needs a side product.
-pub(crate) fn failure(what: &str) -> Failure {
+pub(crate) fn failure(what: &str) -> CommandError {
     let message = format!("this is a coin's build of hypernode, which leaves out `{what}`");
-    Failure::new(Exit::Usage, CODE, message).action(ADVICE)
+    CommandError::new(Exit::Usage, CODE, message).action(ADVICE)
 }

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::{GlobalOptions, JSON};
-use hypernode_base::side_command::{Pluggable, Syntax};
-use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::{GlobalOptions, JSON};
+use hypernode_cli_support::side_command::{Pluggable, Syntax};
+use hypernode_cli_support::text::output::{Output, print_stderr};
 use hypernode_node::host::clock::SystemClock;
 use hypernode_sim::{
     CLOSED_PORTS_NODES_MAX, COIN_NODES_MIN, Mix, NODES_MAX, Options, ROUNDS_MAX, Report,
@@ -154,7 +154,7 @@ impl Pluggable for Sim {
             Printer { json: global.json, clock: SystemClock::start(), shrink: None, out };
 
         if self.coin && (self.recovery || self.switch || self.retries || self.closed_ports) {
-            return Err(Failure::usage(
+            return Err(CommandError::usage(
                 "--coin draws its own network; give only one kind of simulation",
             ));
         }
@@ -162,16 +162,22 @@ impl Pluggable for Sim {
         if self.recovery {
             let has_network_options = self.nodes.or(self.rounds).is_some() || self.faults.is_some();
             if has_network_options || self.switch || self.retries || self.closed_ports {
-                return Err(Failure::usage("--recovery draws its own network; give only --seed"));
+                return Err(CommandError::usage(
+                    "--recovery draws its own network; give only --seed",
+                ));
             }
             return run_recovery(&self.seed, printer);
         }
 
         if self.switch && self.closed_ports {
-            return Err(Failure::usage("--switch draws its own routers; leave --closed-ports out"));
+            return Err(CommandError::usage(
+                "--switch draws its own routers; leave --closed-ports out",
+            ));
         }
         if self.retries && (self.switch || self.closed_ports || self.faults.is_some()) {
-            return Err(Failure::usage("--retries goes only with --seed, --nodes and --rounds"));
+            return Err(CommandError::usage(
+                "--retries goes only with --seed, --nodes and --rounds",
+            ));
         }
 
         let mut options = if self.coin {
@@ -199,7 +205,7 @@ impl Pluggable for Sim {
 
         if self.closed_ports {
             if self.faults.is_some() {
-                return Err(Failure::usage(
+                return Err(CommandError::usage(
                     "--closed-ports draws its own outages; leave --faults out",
                 ));
             }
@@ -219,17 +225,21 @@ impl Pluggable for Sim {
     }
 }
 
-fn check_at_most(option: &str, number: Option<u64>, most: u32) -> Result<Option<u32>, Failure> {
+fn check_at_most(
+    option: &str,
+    number: Option<u64>,
+    most: u32,
+) -> Result<Option<u32>, CommandError> {
     let Some(number) = number else { return Ok(None) };
     match u32::try_from(number) {
         Ok(number) if number <= most => Ok(Some(number)),
-        _ => Err(Failure::usage(format!("--{option}: 1 to {most} are possible"))),
+        _ => Err(CommandError::usage(format!("--{option}: 1 to {most} are possible"))),
     }
 }
 
 fn run_coin(options: &Options, mut printer: Printer) -> CommandResult {
     if options.nodes < COIN_NODES_MIN {
-        return Err(Failure::usage(format!(
+        return Err(CommandError::usage(format!(
             "--nodes: with --coin, at least {COIN_NODES_MIN} are needed"
         )));
     }
@@ -268,7 +278,7 @@ fn run_closed_ports(
     if nodes.is_some_and(|nodes| !(2..=CLOSED_PORTS_NODES_MAX).contains(&nodes)) {
         let message =
             format!("--nodes: with --closed-ports, 2 to {CLOSED_PORTS_NODES_MAX} are possible");
-        return Err(Failure::usage(message));
+        return Err(CommandError::usage(message));
     }
 
     let run = hypernode_sim::run_closed_ports(seed, nodes, rounds);
@@ -314,7 +324,7 @@ fn run_switch(options: &Options, mut printer: Printer) -> CommandResult {
 
 impl Printer<'_> {
     /// Prints a line, unless the output is JSON.
-    fn line(&mut self, text: &str) -> Result<(), Failure> {
+    fn line(&mut self, text: &str) -> Result<(), CommandError> {
         if self.json { Ok(()) } else { self.out.line(text) }
     }
 
@@ -372,7 +382,7 @@ fn summarise<'a>(report: &'a Report, details: Option<Details<'a>>, elapsed_ms: u
     }
 }
 
-fn print_report(report: &Report, elapsed_ms: u64, out: &mut Output) -> Result<(), Failure> {
+fn print_report(report: &Report, elapsed_ms: u64, out: &mut Output) -> Result<(), CommandError> {
     let style = out.style();
     let options = &report.options;
     let network = format!(

@@ -1,7 +1,7 @@
 //! What the peers do with the node's frames.
 
 use hypernode_core::types::hash::TxId;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::message::compact::CompactMessage;
 use hypernode_core::types::message::inquiry::InquiryMessage;
 use hypernode_core::types::message::reading::ReadingMessage;
@@ -22,7 +22,7 @@ impl Script {
                 peer.send_hello(&self.coin);
             }
             for (kind, body) in frames {
-                if let Some(message) = Message::from_body(kind, &body).expect("it is valid") {
+                if let Some(message) = PeerMessage::from_body(kind, &body).expect("it is valid") {
                     self.on_message(&mut peer, message);
                 }
             }
@@ -30,50 +30,52 @@ impl Script {
         }
     }
 
-    fn on_message(&mut self, peer: &mut Peer, message: Message) {
+    fn on_message(&mut self, peer: &mut Peer, message: PeerMessage) {
         message.votes().iter().for_each(|vote| self.note_vote(vote));
         match message {
-            Message::Compact(message) => self.on_compact(peer, message),
-            Message::Reading(_) | Message::Inquiry(_) => self.on_question_for_reader(peer, message),
-            Message::Hello(_) => {
+            PeerMessage::Compact(message) => self.on_compact(peer, message),
+            PeerMessage::Reading(_) | PeerMessage::Inquiry(_) => {
+                self.on_question_for_reader(peer, message)
+            }
+            PeerMessage::Hello(_) => {
                 peer.has_hello = true;
                 if !peer.is_visited {
                     self.greet(peer);
                 }
             }
             // The node needs as a peer whom it has only visited so far.
-            Message::Floor(_) if peer.is_visited => {
+            PeerMessage::Floor(_) if peer.is_visited => {
                 peer.is_visited = false;
                 self.greet(peer);
             }
-            Message::Bye(reason) => *self.seen.byes.entry(reason.code()).or_default() += 1,
-            Message::Tip(tip) => {
+            PeerMessage::Bye(reason) => *self.seen.byes.entry(reason.code()).or_default() += 1,
+            PeerMessage::Tip(tip) => {
                 let is_seal_new = peer.node_seal + 1 == tip.seal.index;
                 (peer.node_height, peer.node_seal) = (tip.point.height, tip.seal.index);
                 if is_seal_new && peer.kind == Kind::Closed && peer.asks_node() {
                     self.fetch_seal(peer);
                 }
             }
-            Message::NewBlock { header, .. } => peer.node_height = header.header.height,
-            Message::Have(mut ids) => {
+            PeerMessage::NewBlock { header, .. } => peer.node_height = header.header.height,
+            PeerMessage::Have(mut ids) => {
                 peer.node_messages.extend(&ids);
                 let is_new = |id: &TxId| !self.chain.messages.contains_key(id);
                 ids.retain(|id| peer.lacking.remove(id) || is_new(id));
                 ids.chunks(IDS_PER_WANT_MAX)
-                    .for_each(|it| peer.link.send(&Message::Want(it.to_vec())));
+                    .for_each(|it| peer.link.send(&PeerMessage::Want(it.to_vec())));
             }
-            Message::Messages(list) => {
+            PeerMessage::Messages(list) => {
                 let node = self.coin.keys[NODE].public();
                 list.into_iter()
                     .filter(|it| it.sender == node)
                     .for_each(|it| self.chain.add_message(it));
             }
-            Message::Addresses(message) => {
+            PeerMessage::Addresses(message) => {
                 for answer in self.directory.answer(message) {
-                    peer.link.send(&Message::Addresses(answer));
+                    peer.link.send(&PeerMessage::Addresses(answer));
                 }
             }
-            Message::WantVotes { index, view: 0, prepares, commits } => {
+            PeerMessage::WantVotes { index, view: 0, prepares, commits } => {
                 let open = self.instance.as_ref().filter(|it| it.has_begun).map(|it| &it.voting);
                 let decided = self.decided.as_ref();
                 if let Some(voting) = open.or(decided).filter(|it| it.index() == index) {
@@ -119,17 +121,17 @@ impl Script {
         }
     }
 
-    fn on_question_for_reader(&self, peer: &mut Peer, message: Message) {
+    fn on_question_for_reader(&self, peer: &mut Peer, message: PeerMessage) {
         let answers = match message {
-            Message::Reading(ReadingMessage::Subscribe) => {
+            PeerMessage::Reading(ReadingMessage::Subscribe) => {
                 peer.has_subscriber = true;
-                vec![Message::Reading(ledger::readings(&self.coin, &self.chain))]
+                vec![PeerMessage::Reading(ledger::readings(&self.coin, &self.chain))]
             }
-            Message::Reading(ReadingMessage::WantRegistry(digest)) => {
-                ledger::registry_parts(&self.coin, digest).map(Message::Reading).collect()
+            PeerMessage::Reading(ReadingMessage::WantRegistry(digest)) => {
+                ledger::registry_parts(&self.coin, digest).map(PeerMessage::Reading).collect()
             }
-            Message::Inquiry(InquiryMessage::Ask(question)) => {
-                vec![Message::Inquiry(ledger::reply(&self.coin, peer.member, question, now()))]
+            PeerMessage::Inquiry(InquiryMessage::Ask(question)) => {
+                vec![PeerMessage::Inquiry(ledger::reply(&self.coin, peer.member, question, now()))]
             }
             _ => Vec::new(),
         };

@@ -1,7 +1,7 @@
 //! The course of one voting: the proposal, all prepares, and then all commits.
 
 use hypernode_core::types::clock::{Clock, Round, Timestamp};
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::rng::Rng;
 
 use crate::gossip;
@@ -98,10 +98,11 @@ impl Instance {
     pub fn repeat(&self, peer: &mut Peer) {
         let steps = [&self.voting.prepares, &self.voting.commits];
         for vote in steps.into_iter().filter_map(|it| it.cast_by(&peer.key)) {
-            peer.link.send(&Message::Vote(vote));
+            peer.link.send(&PeerMessage::Vote(vote));
         }
         if self.are_prepares_cast() {
-            peer.link.send(&Message::Prepared(Box::new(self.voting.quorum(&self.voting.prepares))));
+            peer.link
+                .send(&PeerMessage::Prepared(Box::new(self.voting.quorum(&self.voting.prepares))));
         }
     }
 }

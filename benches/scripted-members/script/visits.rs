@@ -7,10 +7,10 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::message::compact::CompactMessage;
 use hypernode_core::types::message::inquiry::{InquiryMessage, Question};
-use hypernode_core::types::message::preferences::{AlertPreferences, OwnerWishes};
+use hypernode_core::types::message::preferences::{AlertPreferences, OwnerAlertSettings};
 use hypernode_core::types::message::reading::ReadingMessage;
-use hypernode_core::types::message::{ByeReason, Message};
-use hypernode_core::types::watch::{Entrusted, WatchMessage};
+use hypernode_core::types::message::{ByeReason, PeerMessage};
+use hypernode_core::types::watch::{WatchMessage, WatcherAssignment};
 
 use super::Script;
 use crate::coin::{Role, endpoint};
@@ -89,14 +89,14 @@ impl Script {
         for mut visitor in std::mem::take(&mut self.visitors) {
             let Ok(frames) = visitor.peer.link.receive(&mut self.visit_traffic) else { continue };
             for (kind, body) in frames {
-                if let Some(message) = Message::from_body(kind, &body).expect("it is valid") {
+                if let Some(message) = PeerMessage::from_body(kind, &body).expect("it is valid") {
                     self.on_visitors_message(&mut visitor, message);
                 }
             }
 
             let is_over = visitor.awaited == 0;
             if is_over {
-                visitor.peer.link.send(&Message::Bye(ByeReason::Rotation));
+                visitor.peer.link.send(&PeerMessage::Bye(ByeReason::Rotation));
                 self.seen.visits_answered += 1;
             }
             visitor.peer.link.flush(&mut self.visit_traffic);
@@ -113,36 +113,37 @@ impl Script {
         }
 
         let ask = InquiryMessage::Ask(Question::default());
-        peer.link.send_frame(Message::Reading(ReadingMessage::Subscribe).to_frame());
-        peer.link.send_frame(Message::Inquiry(ask).to_frame());
+        peer.link.send_frame(PeerMessage::Reading(ReadingMessage::Subscribe).to_frame());
+        peer.link.send_frame(PeerMessage::Inquiry(ask).to_frame());
     }
 
     /// Sends what a board has that was set up on its page.
     fn send_request(&self, peer: &mut Peer) {
         let contact = format!("https://ntfy.sh/hypernode-{:020}", peer.member);
-        let request = Entrusted {
+        let request = WatcherAssignment {
             contact: Contact::parse(&contact).ok(),
             watchers: self.coin.role.readers().map(|it| self.coin.keys[it].public()).collect(),
-            ..Entrusted::default()
+            ..WatcherAssignment::default()
         };
-        peer.link.send(&Message::Watch(Box::new(WatchMessage::Entrust(request))));
+        peer.link.send(&PeerMessage::Watch(Box::new(WatchMessage::Entrust(request))));
 
         let preferences = AlertPreferences::new(None, Some("Europe/Berlin".to_owned()));
-        let wishes = OwnerWishes { preferences, board_name: Some("Attic".to_owned()) };
-        wishes.to_messages(true).iter().for_each(|message| peer.link.send(message));
+        let alert_settings =
+            OwnerAlertSettings { preferences, board_name: Some("Attic".to_owned()) };
+        alert_settings.to_messages(true).iter().for_each(|message| peer.link.send(message));
     }
 
-    fn on_visitors_message(&mut self, visitor: &mut Visitor, message: Message) {
+    fn on_visitors_message(&mut self, visitor: &mut Visitor, message: PeerMessage) {
         match message {
-            Message::Hello(_) => {
+            PeerMessage::Hello(_) => {
                 visitor.peer.has_hello = true;
                 self.greet_reader(&mut visitor.peer, visitor.has_request);
             }
-            Message::Sending(_) => self.seen.contacts_confirmed += 1,
-            Message::Ping { nonce } => {
-                visitor.peer.link.send(&Message::Pong { nonce, clock: now() })
+            PeerMessage::Sending(_) => self.seen.contacts_confirmed += 1,
+            PeerMessage::Ping { nonce } => {
+                visitor.peer.link.send(&PeerMessage::Pong { nonce, clock: now() })
             }
-            Message::Reading(ReadingMessage::Readings(readings)) => {
+            PeerMessage::Reading(ReadingMessage::Readings(readings)) => {
                 let is_changed = readings.iter().any(|it| it.registry == self.coin.changed_digest);
                 if is_changed && std::mem::take(&mut visitor.fetches_registry) {
                     self.ask_for_registry(&mut visitor.peer);
@@ -150,13 +151,13 @@ impl Script {
                     visitor.awaited = visitor.awaited.saturating_sub(1);
                 }
             }
-            Message::Reading(ReadingMessage::RegistryPart { is_last: true, .. }) => {
+            PeerMessage::Reading(ReadingMessage::RegistryPart { is_last: true, .. }) => {
                 self.on_registry(visitor)
             }
-            Message::Compact(CompactMessage::Changes { .. }) => self.on_registry(visitor),
-            Message::Inquiry(_) => visitor.awaited = visitor.awaited.saturating_sub(1),
+            PeerMessage::Compact(CompactMessage::Changes { .. }) => self.on_registry(visitor),
+            PeerMessage::Inquiry(_) => visitor.awaited = visitor.awaited.saturating_sub(1),
             // The board trusts whom the reader trusts.
-            Message::Trust(_) => visitor.peer.link.send(&message),
+            PeerMessage::Trust(_) => visitor.peer.link.send(&message),
             _ => {}
         }
     }

@@ -14,7 +14,7 @@ use std::rc::Rc;
 
 use hypernode_core::contract::event::{Input, Output};
 use hypernode_core::contract::limits::Limits;
-use hypernode_core::contract::tables::{Reader, Table};
+use hypernode_core::contract::tables::{DbView, Table};
 use hypernode_core::node::{Node, Setup};
 use hypernode_core::types::clock::{Monotonic, Now};
 use hypernode_core::types::endpoint::Endpoint;
@@ -41,7 +41,7 @@ endpoint = "127.0.0.1:6969"
 #[derive(Default)]
 struct Disk(BTreeMap<(Table, Vec<u8>), Vec<u8>>);
 
-impl Reader for Disk {
+impl DbView for Disk {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
         self.0.get(&(table, key.to_vec())).cloned()
     }

@@ -56,7 +56,7 @@ use crate::coin::registry::readers::RegistrySources;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::{EventContext, SIGNATURES_PER_EVENT_MAX, SignatureConsumer};
 use crate::contract::status::{QuickSealStatus, RegistryMismatch, SealStatus};
-use crate::contract::tables::{self, Overlay, Reader, Table};
+use crate::contract::tables::{self, DbView, Overlay, Table};
 use crate::finality::certificates::Certificates;
 use crate::p2p::peers::Peers;
 use crate::rules::names::Names;

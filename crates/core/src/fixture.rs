@@ -14,7 +14,7 @@ use crate::blocks::chain::{Chain, ChainTip};
 use crate::contract::event::{Outbox, Output, PeerId};
 use crate::contract::event_context::{EventContext, SignatureBudget};
 use crate::contract::limits::Limits;
-use crate::contract::tables::{Batch, Overlay, Reader, Table};
+use crate::contract::tables::{Batch, DbView, Overlay, Table};
 use crate::node::Setup;
 use crate::p2p::peers::Peers;
 use crate::rules::pace::UNSEALED_ROUNDS_MAX;
@@ -32,7 +32,7 @@ use crate::types::hash::{BlockHash, Hash};
 use crate::types::header::Header;
 use crate::types::key::{PublicKey, SecretKey, Signature, Verifier};
 use crate::types::message::compact::CompactMessage;
-use crate::types::message::{ByeReason, Hello, Message};
+use crate::types::message::{ByeReason, Hello, PeerMessage};
 use crate::types::network::{Network, Profile};
 use crate::types::rng::Rng;
 use crate::types::seal::{Quorum, Seal, Step, Vote};
@@ -65,7 +65,7 @@ impl Disk {
     }
 }
 
-impl Reader for Disk {
+impl DbView for Disk {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
         self.entries.get(&(table, key.to_vec())).cloned()
     }
@@ -394,9 +394,9 @@ pub(crate) fn event_context<'a>(network: &Network, ms: u64, disk: &'a Disk) -> E
 
 /// Empties the outbox, and returns the connections that were closed with their reasons.
 pub(crate) fn closed(ctx: &mut EventContext) -> Vec<(PeerId, ByeReason)> {
-    let effects = ctx.out.take(Batch::default());
-    let closed = effects.into_iter().filter_map(|effect| {
-        if let Output::Close { peer, reason } = effect { Some((peer, reason)) } else { None }
+    let outputs = ctx.out.take(Batch::default());
+    let closed = outputs.into_iter().filter_map(|output| {
+        if let Output::Close { peer, reason } = output { Some((peer, reason)) } else { None }
     });
     closed.collect()
 }
@@ -406,17 +406,17 @@ pub(crate) fn sent_compact(ctx: &mut EventContext) -> Vec<(PeerId, CompactMessag
     let mut all = Vec::new();
     for output in ctx.out.take(Batch::default()) {
         let Output::Send { peers, message } = output else { continue };
-        let Message::Compact(message) = &*message else { continue };
+        let PeerMessage::Compact(message) = &*message else { continue };
         all.extend(peers.into_iter().map(|peer| (peer, message.clone())));
     }
     all
 }
 
 /// Empties the outbox, and returns the messages that were sent with their recipients.
-pub(crate) fn sent(ctx: &mut EventContext) -> Vec<(PeerId, Message)> {
+pub(crate) fn sent(ctx: &mut EventContext) -> Vec<(PeerId, PeerMessage)> {
     let mut all = Vec::new();
-    for effect in ctx.out.take(Batch::default()) {
-        if let Output::Send { peers, message } = effect {
+    for output in ctx.out.take(Batch::default()) {
+        if let Output::Send { peers, message } = output {
             all.extend(peers.into_iter().map(|peer| (peer, (*message).clone())));
         }
     }

@@ -1,7 +1,7 @@
 //! The core of hypernode: all that a node decides, as a deterministic value in memory.
 //!
 //! It does no IO and reads no clock. It has no randomness, thread, environment, hash order or float
-//! either: its `clippy.toml` holds that.
+//! either: clippy holds that.
 //!
 //! This checks a proof that a record was sealed, without a node:
 //!
@@ -22,6 +22,7 @@
 //! To drive a node yourself, start at [`node::Node`] and `examples/one_node.rs`. To learn how it
 //! works, read the modules in the order of this file.
 
+#![warn(clippy::float_arithmetic, reason = "floats differ between machines")]
 #![warn(unreachable_pub)]
 #![deny(clippy::float_arithmetic)]
 

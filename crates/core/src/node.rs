@@ -46,6 +46,7 @@ mod facts;
 #[cfg(test)]
 mod hostile;
 mod joining;
+pub mod member_addresses;
 mod members;
 mod metering;
 mod outage_view;
@@ -66,17 +67,16 @@ pub mod supervisor;
 mod tests;
 mod trust;
 mod turns;
-pub mod whereabouts;
 
 use crate::contract::event::{Input, Outbox, Output, PeerId, Request, RequestId};
 use crate::contract::event_context::{EventContext, SignatureBudget};
-use crate::contract::tables::{Overlay, Reader};
+use crate::contract::tables::{DbView, Overlay};
 use crate::fetch::serve::queue::WorkQueue;
 use crate::p2p::peers::Peer;
-use crate::report::holder::KeptCounts;
+use crate::report::holder::CachedCounts;
 use crate::retention::policy::Retention;
 use crate::types::clock::{Monotonic, Now};
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::network::Source;
 use availability::Availability;
 use blocks::Blocks;
@@ -97,7 +97,7 @@ pub use division::Consent;
 pub use members::SwitchStatus;
 pub use outage_view::OutageView;
 pub use peer_status::{MemberConnectivity, RelayedMember};
-pub use restart::{RestartRefusal, Sealing, Standstill};
+pub use restart::{RestartRefusal, SealingState, Standstill};
 pub use setup::{OpenError, Setup};
 pub use turns::TurnView;
 
@@ -131,12 +131,12 @@ pub struct Node {
     /// No part has work before this time, unless an input arrives.
     quiet_until: Monotonic,
     signatures_of_last_event: usize,
-    holder_counts: KeptCounts,
+    holder_counts: CachedCounts,
 }
 
 impl Node {
     /// Opens a node on its database and goes on where it stopped.
-    pub fn open(setup: Setup, now: Now, db: &dyn Reader) -> Result<Node, OpenError> {
+    pub fn open(setup: Setup, now: Now, db: &dyn DbView) -> Result<Node, OpenError> {
         let trust = Trust::open(&setup, db);
         let setup =
             Setup { network: trust.network().clone(), entry_points: trust.entry_points(), ..setup };
@@ -160,7 +160,7 @@ impl Node {
             next_wake: now.mono,
             quiet_until: now.mono,
             signatures_of_last_event: 0,
-            holder_counts: KeptCounts::default(),
+            holder_counts: CachedCounts::default(),
         })
     }
 
@@ -171,7 +171,7 @@ impl Node {
         now: Now,
         input: Input,
         requests: Vec<(RequestId, Request)>,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Vec<Output> {
         debug_assert!(self.next_wake <= self.quiet_until);
         let mut ctx = EventContext {
@@ -202,7 +202,7 @@ impl Node {
         let may_skip_settle = is_quiet && self.is_routine(&input);
         let before = may_skip_settle.then(|| self.routine_fingerprint(now));
         let is_pong = matches!(&input, Input::Received { message, .. }
-            if matches!(**message, Message::Pong { .. }));
+            if matches!(**message, PeerMessage::Pong { .. }));
         let is_stopping = matches!(input, Input::Stopping);
 
         self.begin_round(&mut ctx);
@@ -506,7 +506,7 @@ impl Node {
             return self.availability.greet_visit(ctx, &self.replica, peer);
         }
 
-        ctx.out.send(id, Message::Floor(self.storage.history_floor().height));
+        ctx.out.send(id, PeerMessage::Floor(self.storage.history_floor().height));
         self.replica.blocks.greet(ctx, &self.replica.peers, peer);
         if peer.masternode {
             self.send_addresses_and_joins(ctx, peer);

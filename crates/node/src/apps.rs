@@ -3,14 +3,14 @@
 //! Its own make the backup, test the line, search for members that have a new address, and see to
 //! it that alerts are sent. The core works without them, and only the driver imports this module.
 //!
-//! May import: `settings`, `documents`, `host`, `disk`, `net`, `outbound`, `engine`, `http`, `health`.
+//! May import: `settings`, `api_types`, `host`, `disk`, `net`, `outbound`, `engine`, `http`, `health`.
 
 use std::rc::Rc;
 
 use hypernode_core::contract::event::PeerId;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::Now;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use smol::channel::{Receiver, Sender};
 use smol::{LocalExecutor, Task};
 
@@ -80,8 +80,8 @@ impl Apps {
     }
 
     /// Shows a peer's message to all applications.
-    pub(crate) fn on_message(&self, node: &Node, now: Now, peer: PeerId, message: &Message) {
-        if let Message::LineVerdicts(bytes) = message
+    pub(crate) fn on_message(&self, node: &Node, now: Now, peer: PeerId, message: &PeerMessage) {
+        if let PeerMessage::LineVerdicts(bytes) = message
             && let Some(line) = &self.line
         {
             line.on_frame(node, peer, bytes);

@@ -1,7 +1,7 @@
 //! Every file that a node reads or writes. It owns the LMDB database, the sign state, the key and the
 //! PoW ledger, with their locks and permissions.
 //!
-//! May import: `settings`, `documents`, `host`.
+//! May import: `settings`, `api_types`, `host`.
 
 pub mod backup_file;
 pub mod carried_evidence;
@@ -21,6 +21,7 @@ pub mod mount;
 pub(super) mod path;
 pub mod payout_file;
 pub mod publishers;
+pub mod recovery_state;
 pub mod repair_note;
 pub mod repair_request;
 pub mod restore_file;
@@ -35,4 +36,3 @@ pub mod stored_text;
 pub mod tokens;
 pub mod toml_error;
 pub mod update_status;
-pub mod way_back;

@@ -16,7 +16,7 @@ use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Height, Now, Timestamp};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::message::{ByeReason, Message};
+use hypernode_core::types::message::{ByeReason, PeerMessage};
 use hypernode_core::types::network::Source;
 use smol::channel::{Receiver, Sender};
 use smol::future::{FutureExt, yield_now};
@@ -24,13 +24,13 @@ use smol::{LocalExecutor, Timer};
 
 use super::apps::Apps;
 use super::disk::carried_evidence::CarriedEvidence;
-use super::disk::ledger::Watch;
+use super::disk::ledger::LedgerPoller;
 use super::disk::lmdb::Store;
+use super::disk::recovery_state::RecoveryState;
 use super::disk::sign_state_file::SignStateFile;
-use super::disk::way_back::WayBack;
 use super::disk::{key_file, mount};
 use super::engine::recording::Recorder;
-use super::engine::{Engine, Parts, StepOutcome, random_seed};
+use super::engine::{Engine, EngineParts, StepOutcome, random_seed};
 use super::host::allocator;
 use super::host::clock::SystemClock;
 use super::host::idle_pace::IdlePace;
@@ -56,7 +56,7 @@ mod safeguards;
 mod watching;
 
 pub use error::RunError;
-pub use reload::{Fresh, Reload};
+pub use reload::{Reload, ReloadedConfig};
 use report::HealthReporter;
 pub use safeguards::Rescue;
 use safeguards::Safeguards;
@@ -233,7 +233,7 @@ struct Driver {
     reporter: HealthReporter,
     safeguards: Safeguards,
     submissions: Receiver<Submission>,
-    ledger_poller: Option<Watch>,
+    ledger_poller: Option<LedgerPoller>,
     pending_replies: BTreeMap<RequestId, Sender<Answer>>,
     last_request_id: u64,
     control: Receiver<Control>,
@@ -266,7 +266,7 @@ enum LoopEvent {
 fn open_files(
     launch: &Launch,
     service_manager: &ServiceManager,
-) -> Result<(Parts, WayBack), RunError> {
+) -> Result<(EngineParts, RecoveryState), RunError> {
     let settings = &launch.settings;
     let network = &settings.network;
     let key = key_file::read_key(&settings.key).map_err(RunError::Key)?;
@@ -278,22 +278,24 @@ fn open_files(
     let guard = SignStateFile::open(&settings.sign_dir, network.id(), key.public())
         .map_err(RunError::SignStateFile)?;
 
-    let way_back = WayBack::read(&settings.data_dir, network).map_err(RunError::System)?;
-    way_back.restore_contact(&settings.data_dir);
+    let recovery_state =
+        RecoveryState::read(&settings.data_dir, network).map_err(RunError::System)?;
+    recovery_state.restore_contact(&settings.data_dir);
 
     let mut entry_points = settings.peers.clone();
     // A database that is up to date has the members' addresses. Any other also needs the hosts that
     // were saved outside of it, to find the network again.
     if lost_history::may_lack_members(&store, &guard.state()) {
-        entry_points
-            .extend(way_back.hosts.iter().filter(|host| !settings.peers.contains(host)).cloned());
+        entry_points.extend(
+            recovery_state.hosts.iter().filter(|host| !settings.peers.contains(host)).cloned(),
+        );
     }
 
     lost_history::mirror_into_new_database(&mut store, key.public(), &guard.state())?;
     CarriedEvidence::deliver(&settings.data_dir, &mut store).map_err(RunError::Store)?;
     mount::remember(&settings.sign_dir, &settings.data_dir);
 
-    let parts = Parts {
+    let parts = EngineParts {
         network: Rc::clone(network),
         key,
         built: launch.built,
@@ -306,7 +308,7 @@ fn open_files(
         contact: settings.contact.clone(),
         is_metered: settings.is_metered,
     };
-    Ok((parts, way_back))
+    Ok((parts, recovery_state))
 }
 
 impl Driver {
@@ -320,7 +322,7 @@ impl Driver {
         let tasks = JobSupervisor::default();
         let settings = &launch.settings;
         let network = &settings.network;
-        let (parts, way_back) = open_files(launch, &service_manager)?;
+        let (parts, recovery_state) = open_files(launch, &service_manager)?;
         let signed = parts.guard.state();
 
         let listener = listen(settings.listen)?;
@@ -343,10 +345,10 @@ impl Driver {
         lost_history::wait_if_all_is_lost(
             &settings.data_dir,
             &signed,
-            &way_back,
+            &recovery_state,
             &engine.borrow(),
         )?;
-        for input in way_back.inputs() {
+        for input in recovery_state.inputs() {
             engine.borrow_mut().tell(input);
         }
 
@@ -382,7 +384,7 @@ impl Driver {
             service_manager,
             tasks,
             reporter: HealthReporter::default(),
-            safeguards: Safeguards::new(settings, way_back, launch.rescue.take()),
+            safeguards: Safeguards::new(settings, recovery_state, launch.rescue.take()),
             submissions,
             ledger_poller,
             pending_replies: BTreeMap::new(),
@@ -503,7 +505,7 @@ impl Driver {
         }
 
         // The ledger comes last below, so a node that is never idle would never read it.
-        if self.ledger_poller.as_ref().is_some_and(Watch::is_overdue) {
+        if self.ledger_poller.as_ref().is_some_and(LedgerPoller::is_overdue) {
             return LoopEvent::Ledger;
         }
 
@@ -630,7 +632,7 @@ impl Driver {
         {
             self.tcp.set_masternode(peer, node.is_masternode_peer(peer));
         }
-        let members = self.engine.borrow().node().ok().map(|node| node.member_addresses().clone());
+        let members = self.engine.borrow().node().ok().map(|node| node.member_ips().clone());
         match members {
             Some(members) if !is_lost => self.tcp.set_members(members),
             // The core has failed or was replaced.
@@ -648,7 +650,7 @@ impl Driver {
                 && self.has_silent_member(now);
         }
         if let Input::Received { message, .. } = input {
-            return matches!(**message, Message::Hello(_));
+            return matches!(**message, PeerMessage::Hello(_));
         }
         matches!(input, Input::Disconnected { .. })
     }
@@ -733,7 +735,7 @@ impl Driver {
         }
 
         if api.service.change.is_starting_over.get() {
-            tcp.send(&tcp.peers(), &Message::StartingOver);
+            tcp.send(&tcp.peers(), &PeerMessage::StartingOver);
         }
         apps.stop(clock.now()).await;
         api.stop().await;
@@ -742,7 +744,7 @@ impl Driver {
         if let Some(farewell) = farewell {
             tcp.send(&tcp.peers(), &farewell);
         }
-        tcp.send(&tcp.peers(), &Message::Bye(ByeReason::Stopping));
+        tcp.send(&tcp.peers(), &PeerMessage::Bye(ByeReason::Stopping));
         tcp.finish().await;
 
         if let Some(engine) = Rc::into_inner(engine)
@@ -754,16 +756,16 @@ impl Driver {
 }
 
 /// Whether a delay of this message would delay the next seal.
-fn is_latency_critical(message: &Message) -> bool {
+fn is_latency_critical(message: &PeerMessage) -> bool {
     matches!(
         message,
-        Message::Records(_)
-            | Message::Have(_)
-            | Message::Want(_)
-            | Message::Messages(_)
-            | Message::NewBlock { .. }
-            | Message::Proposal(_)
-            | Message::Vote(_)
+        PeerMessage::Records(_)
+            | PeerMessage::Have(_)
+            | PeerMessage::Want(_)
+            | PeerMessage::Messages(_)
+            | PeerMessage::NewBlock { .. }
+            | PeerMessage::Proposal(_)
+            | PeerMessage::Vote(_)
     )
 }
 
@@ -774,13 +776,13 @@ fn discovery_options(settings: &Settings) -> DiscoveryOptions {
     }
 }
 
-fn watch_ledger(Settings { ledger, network, data_dir, .. }: &Settings) -> Option<Watch> {
+fn watch_ledger(Settings { ledger, network, data_dir, .. }: &Settings) -> Option<LedgerPoller> {
     if network.source != Source::Ledger {
         return None;
     }
     let path = ledger.as_ref()?;
     log::info!("the PoW ledger is {}", path.display());
-    Some(Watch::new(path, data_dir, network.clock.slot_ms))
+    Some(LedgerPoller::new(path, data_dir, network.clock.slot_ms))
 }
 
 fn log_start(settings: &Settings, key: &PublicKey) {

@@ -2,10 +2,10 @@
 //! failure. The [`Supervisor`] decides the order and the timing (`docs/internals/architecture.md`,
 //! the contract, 1, 2 and 8).
 //!
-//! Nothing leaves the process here. Effects for peers and clients are returned to the driver, once
+//! Nothing leaves the process here. Outputs for peers and clients are returned to the driver, once
 //! the writes that must precede them are on disk. No clock is read.
 //!
-//! May import: `settings`, `documents`, `host`, `telemetry`, `disk`.
+//! May import: `settings`, `api_types`, `host`, `telemetry`, `disk`.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -19,7 +19,7 @@ use hypernode_core::contract::event::{
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::note::Note;
 use hypernode_core::contract::status::Status;
-use hypernode_core::contract::tables::Reader;
+use hypernode_core::contract::tables::DbView;
 use hypernode_core::homes::line::HomeLine;
 use hypernode_core::node::supervisor::Supervisor;
 use hypernode_core::node::{Node, OpenError, OutageView, Setup, TurnView};
@@ -29,14 +29,14 @@ use hypernode_core::report::judge::judge;
 use hypernode_core::retention::policy::Keep;
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::clock::{Monotonic, Now, Round, Timestamp};
-use hypernode_core::types::cold_key::{ColdOrder, Role};
+use hypernode_core::types::cold_key::{KeyReplacement, Role};
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::{PublicKey, SecretKey, Verifier};
-use hypernode_core::types::message::Message;
-use hypernode_core::types::message::preferences::OwnerWishes;
+use hypernode_core::types::message::PeerMessage;
+use hypernode_core::types::message::preferences::OwnerAlertSettings;
 use hypernode_core::types::network::{Network, Source};
 use hypernode_core::types::sign::SignRecord;
 
@@ -47,35 +47,35 @@ use super::disk::sign_state_mirror;
 use super::host::crash;
 use super::telemetry::log_throttle::LogThrottle;
 use super::telemetry::logging;
-use crate::documents::returning_holder::withhold_registration;
-use crate::documents::{TurnsDocument, change};
+use crate::api_types::returning_holder::withhold_registration;
+use crate::api_types::{TurnsDocument, change};
 use crate::settings::Settings;
 use crate::settings::change::ChangeGoal;
+use backup_facts::BackupFacts;
 use disk_monitor::{DiskMonitor, UnpaidRounds};
 use inputs::InputQueue;
 use recent_health::RecentHealth;
-use recording::{Recorder, RecordingReader};
-use seat::Seat;
+use recording::{Recorder, RecordingView};
 use trace::MessageTrace;
 use turns::TurnTally;
 
 mod addresses;
+mod backup_facts;
 mod disk_monitor;
 mod growth;
 mod inputs;
 mod recent_health;
 pub mod recording;
-mod seat;
 pub(crate) mod trace;
 mod turns;
 
-pub use crate::documents::RecentBlock;
+pub use crate::api_types::RecentBlock;
 
 /// How many recent blocks are remembered for the display of forks: a few rounds' worth.
 const RECENT_BLOCKS_MAX: usize = 256;
 
 /// The storage, key and settings from which an [`Engine`] is opened.
-pub struct Parts {
+pub struct EngineParts {
     pub network: Rc<Network>,
     pub key: SecretKey,
     /// A clock before this date is wrong.
@@ -98,9 +98,9 @@ pub struct Parts {
 
 /// The core, its database and its sign state.
 pub struct Engine {
-    parts: Parts,
+    parts: EngineParts,
     verifier: Verifier,
-    supervisor: Supervisor<Failure>,
+    supervisor: Supervisor<CoreError>,
     refused_signature_count: u64,
     last_record: LastRecordFile,
     /// What the core must learn before its next input.
@@ -111,7 +111,7 @@ pub struct Engine {
     recorder: Option<Recorder>,
     trace: MessageTrace,
     /// The seat of the last core whose storage has failed.
-    last_seat: Option<Seat>,
+    last_backup_facts: Option<BackupFacts>,
     /// The network that was in force for that core.
     last_network: Option<Rc<Network>>,
     /// Whether a read or a write has met damage in the database. It stays set, since a reopened core
@@ -133,7 +133,7 @@ pub struct Engine {
 
 /// Why the core does not run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Failure {
+pub struct CoreError {
     pub cause: String,
     /// Advice for the owner on how to fix the failure.
     pub action: &'static str,
@@ -157,7 +157,7 @@ pub enum EngineError {
     Core(OpenError),
 }
 
-impl Parts {
+impl EngineParts {
     /// Copies the sign state into the database, so that the next start notices if either was
     /// restored from an old copy.
     fn mirror_sign_state(&mut self) {
@@ -168,13 +168,13 @@ impl Parts {
 
 impl Engine {
     /// Opens the core from its database and its sign state.
-    pub fn open(parts: Parts, now: Now) -> Result<Engine, EngineError> {
+    pub fn open(parts: EngineParts, now: Now) -> Result<Engine, EngineError> {
         Engine::open_with(parts, now, random_seed(), None)
     }
 
     /// Like [`Engine::open`], with the core's seed. Records its inputs if a recorder is given.
     pub(crate) fn open_with(
-        parts: Parts,
+        parts: EngineParts,
         now: Now,
         seed: Hash,
         mut recorder: Option<Recorder>,
@@ -197,7 +197,7 @@ impl Engine {
             disk_monitor: DiskMonitor::default(),
             recorder,
             trace: MessageTrace::default(),
-            last_seat: None,
+            last_backup_facts: None,
             last_network: None,
             has_found_damage: Cell::new(false),
             board: BoardFacts::default(),
@@ -315,8 +315,8 @@ impl Engine {
     }
 
     /// Sets what our watchers learn beside the contact, from the next input on.
-    pub(crate) fn set_owner_wishes(&mut self, wishes: OwnerWishes) {
-        self.inputs.set(Input::OwnerWishes(wishes));
+    pub(crate) fn set_alert_settings(&mut self, alert_settings: OwnerAlertSettings) {
+        self.inputs.set(Input::OwnerWishes(alert_settings));
     }
 
     /// Says whether the key comes from a backup file, from the next input on.
@@ -355,24 +355,24 @@ impl Engine {
 
         let network_before = Rc::clone(node.network());
         let reader = self.parts.store.reader();
-        let effects = match recorder {
+        let outputs = match recorder {
             None => node.step(now, input, requests, &reader),
             Some(recorder) => {
-                let recording_reader = RecordingReader::new(&reader);
-                let effects = node.step(now, input, requests, &recording_reader);
+                let recording_reader = RecordingView::new(&reader);
+                let outputs = node.step(now, input, requests, &recording_reader);
                 let results = self.verifier.take_key_results(false);
-                // A replay would not repeat a failed read, and so would get other effects.
+                // A replay would not repeat a failed read, and so would get other outputs.
                 if !reader.has_failed() {
-                    recorder.record_outcome(results, recording_reader, &effects);
+                    recorder.record_outcome(results, recording_reader, &outputs);
                 }
-                effects
+                outputs
             }
         };
 
         log_network_change(&network_before, node.network());
         self.trace.record_sealed_height(now.wall, node.sealed_height());
 
-        // When a read failed, the core saw nothing there and decided by that: these effects must
+        // When a read failed, the core saw nothing there and decided by that: these outputs must
         // not happen.
         if let Err(error) = reader.finish() {
             self.note_damage(&error);
@@ -380,7 +380,7 @@ impl Engine {
             return StepOutcome::core_failed();
         }
 
-        let outcome = self.perform_outputs(now, effects);
+        let outcome = self.perform_outputs(now, outputs);
         if let Ok(node) = self.supervisor.node() {
             self.tally.count(node, now.wall);
         }
@@ -408,8 +408,8 @@ impl Engine {
     }
 
     /// Signs the order that makes `cold` this member's first cold key.
-    pub(crate) fn sign_first_cold_order(&self, cold: &SecretKey) -> ColdOrder {
-        ColdOrder::sign(Role::Board, 1, [cold, &self.parts.key], &self.network().id())
+    pub(crate) fn sign_first_cold_order(&self, cold: &SecretKey) -> KeyReplacement {
+        KeyReplacement::sign(Role::Board, 1, [cold, &self.parts.key], &self.network().id())
     }
 
     /// The warning about a damaged journal. It lasts until the process ends.
@@ -462,7 +462,7 @@ impl Engine {
                 self.handle_note(now.mono, &note);
             }
             Output::Send { ref message, .. } => {
-                if let Message::Have(ids) = &**message {
+                if let PeerMessage::Have(ids) = &**message {
                     self.trace.record_announced(now.wall, ids);
                 }
                 outcome.outward.push(output);
@@ -496,7 +496,7 @@ impl Engine {
     }
 
     /// The core's status, or the failure that keeps it from running.
-    pub fn node_status(&self, now: Now) -> Result<Status, &Failure> {
+    pub fn node_status(&self, now: Now) -> Result<Status, &CoreError> {
         Ok(self.complete_status(self.node()?.status(now), now))
     }
 
@@ -519,7 +519,7 @@ impl Engine {
     }
 
     /// The verdict on a node whose storage has failed.
-    fn judge_failure(&self, failure: &Failure) -> Verdict {
+    fn judge_failure(&self, failure: &CoreError) -> Verdict {
         let problems = &self.board.problems;
         let is_damaged = problems.iter().any(|problem| problem.code == "database_damaged");
         let action = if is_damaged { "repair it on the page" } else { failure.action };
@@ -542,7 +542,12 @@ impl Engine {
         if let Some(holder) = &mut facts.holder {
             withhold_registration(holder, &facts.status);
             if let Some(goal) = &self.change {
-                change::excuse(holder, goal, self.given_reward.as_deref(), self.network());
+                change::drop_expected_warnings(
+                    holder,
+                    goal,
+                    self.given_reward.as_deref(),
+                    self.network(),
+                );
             }
         }
         facts
@@ -562,15 +567,15 @@ impl Engine {
     }
 
     /// Read access to the core, or the failure that keeps it from running.
-    pub fn node(&self) -> Result<&Node, &Failure> {
+    pub fn node(&self) -> Result<&Node, &CoreError> {
         self.supervisor.node()
     }
 
     /// This node's place in its network, which is known also after its storage has failed.
-    pub(crate) fn seat(&self) -> Result<Seat, &Failure> {
+    pub(crate) fn backup_facts(&self) -> Result<BackupFacts, &CoreError> {
         match self.node() {
-            Ok(node) => Ok(Seat::of(node)),
-            Err(failure) => self.last_seat.clone().ok_or(failure),
+            Ok(node) => Ok(BackupFacts::of(node)),
+            Err(failure) => self.last_backup_facts.clone().ok_or(failure),
         }
     }
 
@@ -585,7 +590,7 @@ impl Engine {
     }
 
     /// Runs `read` on the current state of the database. Fails if any of its reads failed.
-    pub fn read<T>(&self, read: impl FnOnce(&dyn Reader) -> T) -> Result<T, StoreError> {
+    pub fn read<T>(&self, read: impl FnOnce(&dyn DbView) -> T) -> Result<T, StoreError> {
         let reader = self.parts.store.reader();
         let value = read(&reader);
         reader.finish().inspect_err(|error| self.note_damage(error))?;
@@ -692,7 +697,7 @@ impl Engine {
             }
             Err(error @ SignStateError::Refused(_)) => {
                 self.refused_signature_count += 1;
-                self.supervisor.refused(now.mono, Failure::new(&error, error.action()));
+                self.supervisor.refused(now.mono, CoreError::new(&error, error.action()));
                 self.log_failure(now);
             }
             Err(error) => self.fail(now, &error, error.action()),
@@ -701,15 +706,15 @@ impl Engine {
 
     fn fail(&mut self, now: Now, error: &dyn fmt::Display, action: &'static str) {
         if let Ok(node) = self.supervisor.node() {
-            self.last_seat = Some(Seat::of_failing(node));
+            self.last_backup_facts = Some(BackupFacts::of_failing(node));
             self.last_network = Some(Rc::clone(node.network()));
         }
-        self.supervisor.failed(now.mono, Failure::new(error, action));
+        self.supervisor.failed(now.mono, CoreError::new(error, action));
         self.log_failure(now);
     }
 
     fn log_failure(&self, now: Now) {
-        let Err(Failure { cause, .. }) = self.node() else { return };
+        let Err(CoreError { cause, .. }) = self.node() else { return };
         match self.next_wake().since(now.mono) / 1000 {
             0 => log::error!("{cause}; the node starts over"),
             wait => log::error!("{cause}; the node stands still and tries again in {wait} s"),
@@ -741,9 +746,9 @@ impl Engine {
     }
 }
 
-impl Failure {
-    fn new(error: &dyn fmt::Display, action: &'static str) -> Failure {
-        Failure { cause: error.to_string(), action }
+impl CoreError {
+    fn new(error: &dyn fmt::Display, action: &'static str) -> CoreError {
+        CoreError { cause: error.to_string(), action }
     }
 }
 
@@ -774,7 +779,7 @@ pub(crate) fn random_seed() -> Hash {
 }
 
 fn open_node(
-    parts: &Parts,
+    parts: &EngineParts,
     verifier: &Verifier,
     now: Now,
     seed: Hash,

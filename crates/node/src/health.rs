@@ -1,7 +1,7 @@
 //! Finds what is wrong beside the core: with files, the journal, the archive and the
 //! machine. The core's `judge` gets the results among its facts.
 //!
-//! May import: `settings`, `documents`, `host`, `disk`, `engine`, `archive`.
+//! May import: `settings`, `api_types`, `host`, `disk`, `engine`, `archive`.
 
 use std::path::Path;
 
@@ -11,7 +11,7 @@ use hypernode_core::types::text::plain;
 
 use crate::archive::state::ArchiveState;
 use crate::disk::file_io::is_read_only;
-use crate::disk::way_back::WayBack;
+use crate::disk::recovery_state::RecoveryState;
 use crate::engine::Engine;
 pub(crate) use damaged_files::DamagedFiles;
 pub(crate) use payouts::{
@@ -55,7 +55,7 @@ pub(crate) fn find_database_damage(
 }
 
 fn was_alone(dir: &Path, engine: &Engine) -> bool {
-    WayBack::read(dir, engine.network()).is_ok_and(|saved| saved.is_alone == Some(true))
+    RecoveryState::read(dir, engine.network()).is_ok_and(|saved| saved.is_alone == Some(true))
 }
 
 fn read_only_problem() -> Reason {

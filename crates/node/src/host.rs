@@ -1,7 +1,7 @@
 //! The machine and the process. It owns the clocks, signals, what systemd is told, the supervisor
 //! of tasks and their ticks, the bounds on memory, and the points at which tests crash a node.
 //!
-//! May import: `documents`.
+//! May import: `api_types`.
 
 pub(crate) mod allocator;
 pub mod card;

@@ -5,10 +5,10 @@
 
 #![warn(unreachable_pub)]
 
+pub mod api_types;
 pub mod apps;
 pub mod archive;
 pub mod disk;
-pub mod documents;
 pub mod driver;
 pub mod engine;
 pub mod health;

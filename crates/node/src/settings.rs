@@ -1,5 +1,5 @@
 //! The settings of a node: their table, the parsers of their values, and what follows from them.
-//! Read `settings/table.rs` first. The configuration files are read in `base/input/config.rs`.
+//! Read `settings/table.rs` first. The configuration files are read in `cli-support/input/config.rs`.
 //!
 //! May import: nothing else of the node.
 

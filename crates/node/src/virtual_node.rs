@@ -1,7 +1,7 @@
 //! A node's engine and API without the driver. The caller sets the time and carries the messages,
 //! so a test can give real commands to a whole network that never waits for a clock.
 //!
-//! May import: `host`, `disk`, `net`, `engine`, `documents`, `http`.
+//! May import: `host`, `disk`, `net`, `engine`, `api_types`, `http`.
 
 use std::cell::{RefCell, RefMut};
 use std::path::Path;
@@ -13,9 +13,9 @@ use hypernode_core::types::hash::Hash;
 use smol::LocalExecutor;
 use smol::channel::Receiver;
 
+use crate::api_types::HealthEvent;
 use crate::disk::lmdb::StoreError;
-use crate::documents::HealthEvent;
-use crate::engine::{Engine, EngineError, Failure, Parts};
+use crate::engine::{CoreError, Engine, EngineError, EngineParts};
 use crate::host::clock::SystemClock;
 use crate::http::api::health_stream::present_event;
 use crate::http::api::{self, Api, ApiContext, ApiState, SocketError, Submission};
@@ -30,7 +30,12 @@ pub struct VirtualNode {
 
 impl VirtualNode {
     /// Opens a node. With the same `seed` and the same inputs, its core makes the same choices.
-    pub fn open(parts: Parts, data_dir: &Path, now: Now, seed: Hash) -> Result<Self, EngineError> {
+    pub fn open(
+        parts: EngineParts,
+        data_dir: &Path,
+        now: Now,
+        seed: Hash,
+    ) -> Result<Self, EngineError> {
         let engine = Rc::new(RefCell::new(Engine::open_with(parts, now, seed, None)?));
         let clock = Rc::new(SystemClock::start());
         clock.set_virtual_time(now);
@@ -46,14 +51,14 @@ impl VirtualNode {
     }
 
     /// Passes an input to the core, and returns its outputs for peers and clients.
-    pub fn step(&self, now: Now, input: Input) -> Result<Vec<Output>, Failure> {
+    pub fn step(&self, now: Now, input: Input) -> Result<Vec<Output>, CoreError> {
         let mut received = None;
         if let Input::Received { peer, message, .. } = &input {
             received = Some((*peer, Rc::clone(message)));
         }
         let mut engine = self.engine();
         let outcome = engine.step(now, input, Vec::new());
-        let node = engine.node().map_err(Failure::clone)?;
+        let node = engine.node().map_err(CoreError::clone)?;
 
         let mut watched = self.service.handle.settings.watched.borrow_mut();
         if let Some((peer, message)) = received {

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use hypernode_core::coin::registry::leavers::Departures;
 use hypernode_core::contract::pruned;
-use hypernode_core::contract::tables::{self, Reader};
+use hypernode_core::contract::tables::{self, DbView};
 use hypernode_core::node::Node;
 use hypernode_core::records::filter::Filter;
 use hypernode_core::search::record_search::{PageRequest, RecordSearch};
@@ -53,7 +53,7 @@ impl PollCount {
 
     /// Reads the weights. `None` if this board cannot count the poll, since it lacks that week.
     pub fn begin(
-        db: &dyn Reader,
+        db: &dyn DbView,
         node: &Node,
         notice: &Notice,
         departures: &mut Departures,
@@ -72,7 +72,7 @@ impl PollCount {
 
     /// Whether the blocks that were read are still ours, and those after them have their records.
     /// Otherwise the count must begin again.
-    pub fn can_go_on(&self, db: &dyn Reader) -> bool {
+    pub fn can_go_on(&self, db: &dyn DbView) -> bool {
         let (height, hash) = self.read_until;
         let is_replaced = tables::main_hash(db, height).is_some_and(|main| Some(main) != hash);
         let missing_until = pruned::missing_records(db).map(|(until, _)| until);
@@ -86,7 +86,7 @@ impl PollCount {
     }
 
     /// Reads the next answers, with a bound on the work.
-    pub fn step(&mut self, db: &dyn Reader, node: &Node, notice: &Notice) {
+    pub fn step(&mut self, db: &dyn DbView, node: &Node, notice: &Notice) {
         let filter = Filter { topic: Some(notice.answer_topic()), prefix: None, sender: None };
         let from = Some(self.read_until.0.next());
         let page =
@@ -185,7 +185,7 @@ pub struct OwnAnswer {
 }
 
 /// Looks for this node's answers, also for those that are not sealed yet.
-pub fn find_own_answer(db: &dyn Reader, node: &Node, notice: &Notice, now: Timestamp) -> OwnAnswer {
+pub fn find_own_answer(db: &dyn DbView, node: &Node, notice: &Notice, now: Timestamp) -> OwnAnswer {
     let topic = notice.answer_topic();
     let filter = Filter { topic: Some(topic), prefix: None, sender: Some(node.address()) };
     let search = RecordSearch::new(db, node, &filter);

@@ -18,7 +18,7 @@ pub struct NoticesDocument {
     pub why_incomplete: Option<String>,
     /// Only in the answer to an order.
     #[serde(default)]
-    pub outcome: Option<OrderOutcome>,
+    pub outcome: Option<NoticeOutcome>,
     /// Only with `next_readers`: what a trust list with those readers would change.
     #[serde(default)]
     pub changes: Vec<NoticeChange>,
@@ -26,7 +26,7 @@ pub struct NoticesDocument {
 
 /// What an order has done.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct OrderOutcome {
+pub struct NoticeOutcome {
     /// The notice that it was about.
     pub id: String,
     /// Whether nothing was written, since this node had said the same before.
@@ -147,7 +147,7 @@ pub struct PostingDocument {
 /// The body of `POST /v1/notices`. Only a reader can post, confirm, withdraw and decline.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(tag = "action", rename_all = "snake_case", deny_unknown_fields)]
-pub enum NoticeOrder {
+pub enum NoticeRequest {
     /// Writes a notice, or a poll if it has answers. If a reader has written the same words with
     /// about the same end or length, this confirms those.
     Post {

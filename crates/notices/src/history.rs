@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use hypernode_core::contract::pruned;
-use hypernode_core::contract::tables::Reader;
+use hypernode_core::contract::tables::DbView;
 use hypernode_core::node::Node;
 use hypernode_core::records::filter::Filter;
 use hypernode_core::search::record_search::RecordSearch;
@@ -87,12 +87,12 @@ impl History {
     }
 
     /// What the sealed chain has of these readers.
-    pub fn read_sealed(db: &dyn Reader, node: &Node, readers: &Readers) -> History {
+    pub fn read_sealed(db: &dyn DbView, node: &Node, readers: &Readers) -> History {
         History::read_up_to(db, node, readers, node.sealed_height())
     }
 
     /// Also what is not sealed yet, so that a second reader need not wait a round to confirm it.
-    pub fn read_newest(db: &dyn Reader, node: &Node, readers: &Readers, now: Timestamp) -> History {
+    pub fn read_newest(db: &dyn DbView, node: &Node, readers: &Readers, now: Timestamp) -> History {
         let mut history = History::read_up_to(db, node, readers, tip_height(db));
         for (number, topic, content) in node.unsealed_records() {
             history.add(node.public_key(), number, topic, content, now);
@@ -132,7 +132,7 @@ impl History {
         self.logs.get(reader)
     }
 
-    fn read_up_to(db: &dyn Reader, node: &Node, readers: &Readers, highest: Height) -> History {
+    fn read_up_to(db: &dyn DbView, node: &Node, readers: &Readers, highest: Height) -> History {
         let network = node.network();
         let mut history = History::new(network.clock);
         // Old records are fetched oldest first, so a post could be here without its withdrawal.
@@ -156,7 +156,7 @@ impl History {
 }
 
 /// Whether this board still has to fetch older records, and so may not know all notices.
-pub fn lacks_records(db: &dyn Reader) -> bool {
+pub fn lacks_records(db: &dyn DbView) -> bool {
     pruned::missing_records(db).is_some()
 }
 

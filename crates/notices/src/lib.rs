@@ -7,6 +7,7 @@
 //! `notice` has the records, `standing` says which count, `orders` what a node writes, and `count`
 //! adds up a poll's answers.
 
+#![warn(clippy::float_arithmetic, reason = "floats differ between machines")]
 #![warn(unreachable_pub)]
 
 pub mod count;
@@ -14,9 +15,9 @@ pub mod document;
 pub mod history;
 pub mod list_change;
 pub mod notice;
-pub mod orders;
 pub mod quorum;
 pub mod refusal;
+pub mod requests;
 pub mod standing;
 mod text;
 pub mod timing;

@@ -7,7 +7,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use hypernode_core::contract::tables::Reader;
+use hypernode_core::contract::tables::DbView;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{DAY_MS, Timestamp};
 use hypernode_core::types::key::PublicKey;
@@ -82,7 +82,7 @@ impl Posting {
 
 impl Postings {
     /// What the sealed chain says. Only this is shown to holders.
-    pub fn read_sealed(db: &dyn Reader, node: &Node) -> Postings {
+    pub fn read_sealed(db: &dyn DbView, node: &Node) -> Postings {
         let readers = Readers::of(node.network());
         Postings::new(&History::read_sealed(db, node, &readers), &readers)
     }

@@ -4,7 +4,7 @@
 //! reader's reports until another one has written them again. What to repeat is the difference
 //! between the reports that stand here, and those that stand by the present readers' records alone.
 
-use hypernode_core::contract::tables::Reader;
+use hypernode_core::contract::tables::DbView;
 use hypernode_core::node::Node;
 use hypernode_core::search::record::NewRecord;
 use hypernode_core::types::clock::{Height, Round, Slot, Timestamp};
@@ -76,7 +76,7 @@ pub struct ReportedPeriod {
 
 /// Why a node cannot pay or report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Obstacle {
+pub enum PayoutRefusal {
     NoReader,
     NotRegistered,
     NoLedger,
@@ -95,7 +95,7 @@ const UNSEALED: Timestamp = Timestamp(u64::MAX);
 impl AnnouncementsDocument {
     /// Reads what `node` believes. `has_ledger` says whether it follows a PoW ledger of its own.
     pub fn read(
-        db: &dyn Reader,
+        db: &dyn DbView,
         node: &Node,
         tracker: &PayoutTracker,
         has_ledger: bool,
@@ -115,7 +115,7 @@ impl AnnouncementsDocument {
 
         let record = tracker.plan.as_ref();
         let reader = record.map(|record| network.address_of(&record.writer).to_string());
-        let obstacle = Obstacle::find(node, has_ledger);
+        let obstacle = PayoutRefusal::find(node, has_ledger);
         let state = PlanState {
             plan: record.map(|record| record.plan.clone()).filter(|plan| plan.rounds > 0),
             record: record
@@ -126,7 +126,7 @@ impl AnnouncementsDocument {
             is_by_reader: record.is_some_and(|record| list_readers(node).contains(&record.writer)),
             first_unpaid_round: tracker.schedule.first_unpaid_round(),
             reports_to_repeat: lacking.len(),
-            obstacle: obstacle.map(Obstacle::describe),
+            obstacle: obstacle.map(PayoutRefusal::describe),
         };
 
         let unsealed_plans = list_unsealed(node, plan::TOPIC).filter_map(PayoutPlan::parse);
@@ -167,48 +167,48 @@ impl ReportedPeriod {
     }
 }
 
-impl Obstacle {
-    pub(crate) const ALL: [Obstacle; 3] =
-        [Obstacle::NoReader, Obstacle::NotRegistered, Obstacle::NoLedger];
+impl PayoutRefusal {
+    pub(crate) const ALL: [PayoutRefusal; 3] =
+        [PayoutRefusal::NoReader, PayoutRefusal::NotRegistered, PayoutRefusal::NoLedger];
 
-    fn find(node: &Node, has_ledger: bool) -> Option<Obstacle> {
-        Obstacle::ALL.into_iter().find(|obstacle| match obstacle {
-            Obstacle::NoReader => !is_reader(node),
-            Obstacle::NotRegistered => node.sealed_state().member(&node.address()).is_none(),
-            Obstacle::NoLedger => !has_ledger,
+    fn find(node: &Node, has_ledger: bool) -> Option<PayoutRefusal> {
+        PayoutRefusal::ALL.into_iter().find(|obstacle| match obstacle {
+            PayoutRefusal::NoReader => !is_reader(node),
+            PayoutRefusal::NotRegistered => node.sealed_state().member(&node.address()).is_none(),
+            PayoutRefusal::NoLedger => !has_ledger,
         })
     }
 
     /// The stable name of this obstacle, for programs.
     pub fn code(self) -> &'static str {
         match self {
-            Obstacle::NoReader => "no_reader",
-            Obstacle::NotRegistered => "not_registered",
-            Obstacle::NoLedger => "no_ledger",
+            PayoutRefusal::NoReader => "no_reader",
+            PayoutRefusal::NotRegistered => "not_registered",
+            PayoutRefusal::NoLedger => "no_ledger",
         }
     }
 
     /// What is wrong, in words for a maintainer.
     pub fn message(self) -> &'static str {
         match self {
-            Obstacle::NoReader => "this node is no reader, so boards would not believe it",
-            Obstacle::NotRegistered => {
+            PayoutRefusal::NoReader => "this node is no reader, so boards would not believe it",
+            PayoutRefusal::NotRegistered => {
                 "this reader is not registered, so it cannot write the reports that boards show"
             }
-            Obstacle::NoLedger => "this node reads no ledger, so it cannot tell who has sold",
+            PayoutRefusal::NoLedger => "this node reads no ledger, so it cannot tell who has sold",
         }
     }
 
     /// What the maintainer can do about it.
     pub fn advice(self) -> &'static str {
         match self {
-            Obstacle::NoReader => {
+            PayoutRefusal::NoReader => {
                 "run this on one of the nodes that `hypernode network trust` lists as readers"
             }
-            Obstacle::NotRegistered => {
+            PayoutRefusal::NotRegistered => {
                 "register it as `hypernode status` shows, or pay on another reader"
             }
-            Obstacle::NoLedger => {
+            PayoutRefusal::NoLedger => {
                 "pay on a reader, whose configuration must name the coin's `ledger` at its start"
             }
         }
@@ -220,7 +220,7 @@ impl Obstacle {
 }
 
 impl TwoViews {
-    fn read_sealed(db: &dyn Reader, node: &Node, tracker: &PayoutTracker) -> TwoViews {
+    fn read_sealed(db: &dyn DbView, node: &Node, tracker: &PayoutTracker) -> TwoViews {
         let known = &tracker.book.readers;
         let readers = list_readers(node);
         let mut views = TwoViews::default();

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hypernode_core::coin::registry::leavers::{self, Departures, Leaver, Period};
 use hypernode_core::contract::pruned;
-use hypernode_core::contract::tables::{self, Reader, Table};
+use hypernode_core::contract::tables::{self, DbView, Table};
 use hypernode_core::rules::figures::{Figures, MemberFigures};
 use hypernode_core::rules::registry::Registry;
 use hypernode_core::rules::sealed::SealedState;
@@ -85,7 +85,7 @@ pub struct FigureDocument {
 impl FiguresDocument {
     /// Reads the figures of a period. Returns `None` if its end is not sealed yet, or it is pruned.
     pub fn read(
-        db: &dyn Reader,
+        db: &dyn DbView,
         (network, state): (&Network, &SealedState),
         (from, to): (Round, Round),
     ) -> Option<FiguresDocument> {
@@ -116,7 +116,7 @@ impl FiguresDocument {
     /// reward addresses of that time. Whoever registers a member's address later gets nothing of its
     /// rewards. `ledger` knows the texts of addresses.
     pub fn read_with_leavers(
-        db: &dyn Reader,
+        db: &dyn DbView,
         network: &Network,
         ledger: &Registry,
         asked_from: Round,
@@ -134,7 +134,7 @@ impl FiguresDocument {
         let by_days = exact.is_none() || !has_exact_ends || pruned::is_round_below(db, from);
         let period = match exact {
             Some(period) => period,
-            None => leavers::of_pruned_period(db, network, (from, to), &before)?,
+            None => leavers::read_pruned_period(db, network, (from, to), &before)?,
         };
 
         let rounds = period.figures.rounds;
@@ -231,7 +231,7 @@ impl FiguresDocument {
 
 /// Finds the address that gets the rewards of a member.
 struct RewardAddresses<'a> {
-    db: &'a dyn Reader,
+    db: &'a dyn DbView,
     network: &'a Network,
     ledger: &'a Registry,
     /// It is read only if the period has a founder without a registration.
@@ -295,7 +295,7 @@ fn count_since_joining(memberships: &[(&MemberFigures, u64, u64)]) -> BTreeMap<S
 /// Finds how many rounds of a period count for each member. Only rounds with a block do, and on a
 /// quiet network only the beats.
 struct CountedRounds<'a> {
-    db: &'a dyn Reader,
+    db: &'a dyn DbView,
     network: &'a Network,
     period: (Round, Round),
     /// How many rounds of the whole period count.
@@ -306,7 +306,7 @@ struct CountedRounds<'a> {
 }
 
 impl<'a> CountedRounds<'a> {
-    fn new(db: &'a dyn Reader, network: &'a Network, period: (Round, Round), rounds: u64) -> Self {
+    fn new(db: &'a dyn DbView, network: &'a Network, period: (Round, Round), rounds: u64) -> Self {
         CountedRounds {
             db,
             network,
@@ -388,7 +388,7 @@ impl FigureDocument {
 
 /// The first and last round that are counted, and the cumulative counters before and after them.
 fn read_counters(
-    db: &dyn Reader,
+    db: &dyn DbView,
     network: &Network,
     from: Round,
     to: Round,
@@ -430,7 +430,7 @@ fn reward_address(network: &Network, entry: &Registered) -> Option<PowAddress> {
 /// A database whose figures have only some of the members. Each row is read and decoded once, so
 /// many questions about a few members cost little more in a large network than in a small one.
 pub struct FiguresOfFew<'a> {
-    db: &'a dyn Reader,
+    db: &'a dyn DbView,
     members: BTreeSet<Address>,
     /// The rows of figures, by the key from which they were looked for.
     rows: RefCell<BTreeMap<Vec<u8>, Option<Row>>>,
@@ -441,7 +441,7 @@ type Row = (Vec<u8>, Vec<u8>);
 
 impl<'a> FiguresOfFew<'a> {
     /// Wraps `db`, so that its figures have only these members.
-    pub fn new(db: &'a dyn Reader, members: BTreeSet<Address>) -> Self {
+    pub fn new(db: &'a dyn DbView, members: BTreeSet<Address>) -> Self {
         FiguresOfFew { db, members, rows: RefCell::default() }
     }
 
@@ -454,7 +454,7 @@ impl<'a> FiguresOfFew<'a> {
     }
 }
 
-impl Reader for FiguresOfFew<'_> {
+impl DbView for FiguresOfFew<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
         self.db.get(table, key)
     }
@@ -484,7 +484,7 @@ mod tests {
     #[derive(Default)]
     struct Readings(Cell<u32>);
 
-    impl Reader for Readings {
+    impl DbView for Readings {
         fn get(&self, _: Table, _: &[u8]) -> Option<Vec<u8>> {
             None
         }

@@ -11,6 +11,7 @@
 //!    holder's `book`.
 //! 4. `list`, `export`, `estimate` and `public_payouts` show the result.
 
+#![warn(clippy::float_arithmetic, reason = "floats differ between machines")]
 #![warn(unreachable_pub)]
 
 pub mod amount;

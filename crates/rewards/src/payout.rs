@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use hypernode_core::coin::registry::leavers::Departures;
-use hypernode_core::contract::tables::Reader;
+use hypernode_core::contract::tables::DbView;
 use hypernode_core::node::Node;
 use hypernode_core::rules::registry::Registry;
 use hypernode_core::search::record::NewRecord;
@@ -128,7 +128,7 @@ impl PayoutReport {
     /// Those among whom this payout was shared. `None` without exact figures of its rounds.
     pub(super) fn read_payees(
         &self,
-        db: &dyn Reader,
+        db: &dyn DbView,
         network: &Network,
         ledger: &Registry,
         departures: &mut Departures,
@@ -269,7 +269,7 @@ impl Withdrawal {
 impl PayoutDocument {
     /// Works out this node's part of a report. `unit` is what amounts are counted in.
     pub fn read(
-        db: &dyn Reader,
+        db: &dyn DbView,
         node: &Node,
         report: PayoutReport,
         unit: &str,
@@ -296,7 +296,7 @@ impl PayoutDocument {
 
 /// This node's shares in the sealed rounds after `paid_until`. `None` without exact figures of them.
 fn read_shares_after(
-    db: &dyn Reader,
+    db: &dyn DbView,
     node: &Node,
     network: &Network,
     paid_until: Round,

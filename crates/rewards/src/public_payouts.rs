@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hypernode_core::coin::registry::leavers::Departures;
-use hypernode_core::contract::tables::Reader;
+use hypernode_core::contract::tables::DbView;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::hash::hash;
@@ -82,7 +82,7 @@ impl PublicPayouts {
     /// Works out the last of the `reports`, which come the earliest first. Those that `earlier`
     /// has worked out already are taken from it.
     pub fn read(
-        db: &dyn Reader,
+        db: &dyn DbView,
         node: &Node,
         reports: &[PayoutReport],
         departures: &mut Departures,

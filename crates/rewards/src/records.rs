@@ -8,7 +8,7 @@
 //! A node that is new never knew the former readers. It learns their reports when a present reader
 //! repeats them (`announced.rs`).
 
-use hypernode_core::contract::tables::Reader;
+use hypernode_core::contract::tables::DbView;
 use hypernode_core::node::Node;
 use hypernode_core::records::filter::Filter;
 use hypernode_core::search::record::RecordDocument;
@@ -75,7 +75,7 @@ impl KnownReaders {
     /// comes first.
     pub(super) fn read_records(
         &self,
-        db: &dyn Reader,
+        db: &dyn DbView,
         node: &Node,
         topic: &str,
         lowest: Height,

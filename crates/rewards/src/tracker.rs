@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use hypernode_core::coin::registry::leavers::Departures;
 use hypernode_core::contract::pruned;
-use hypernode_core::contract::tables::{self, Reader};
+use hypernode_core::contract::tables::{self, DbView};
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Height, Round};
 use hypernode_core::types::key::PublicKey;
@@ -55,7 +55,7 @@ struct ReadPosition {
 
 /// The sealed chain, as one holder's board sees it.
 pub struct HolderView<'a> {
-    pub db: &'a dyn Reader,
+    pub db: &'a dyn DbView,
     pub node: &'a Node,
     pub network: &'a Network,
     /// Where this board's rewards go at present. `None` if it is not registered for its owner.
@@ -113,7 +113,7 @@ impl PayoutTracker {
         }
     }
 
-    fn has_fetched_records(&self, db: &dyn Reader) -> bool {
+    fn has_fetched_records(&self, db: &dyn DbView) -> bool {
         self.lacks_records() && pruned::missing_records(db).is_none()
     }
 

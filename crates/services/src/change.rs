@@ -17,10 +17,10 @@ use std::io::ErrorKind::{NotADirectory, NotFound};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::config::Layers;
-use hypernode_base::input::file;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::config::Layers;
+use hypernode_cli_support::input::file;
 use hypernode_node::disk::directory::{self, Lock, LockError};
 use hypernode_node::disk::file_io::{if_found, read_small};
 use hypernode_node::disk::file_permissions;
@@ -85,7 +85,7 @@ impl NextFolder {
     }
 
     /// Fails if there is a plan, but it is damaged or unreadable.
-    fn read_plan(&self) -> Result<Option<Plan>, Failure> {
+    fn read_plan(&self) -> Result<Option<Plan>, CommandError> {
         let path = self.join(PLAN_FILE);
         // A folder that this user may not enter is no damage, and the start reports it.
         if let Err(error) = fs::symlink_metadata(&path)
@@ -98,12 +98,12 @@ impl NextFolder {
         let text = file::read(&path, PLAN_BYTES_MAX, "plan")?;
         let Some(plan) = Plan::parse(&text) else {
             let message = format!("{} is damaged", path.display());
-            return Err(Failure::new(Exit::Damaged, "file", message));
+            return Err(CommandError::new(Exit::Damaged, "file", message));
         };
         Ok(Some(plan))
     }
 
-    fn write_plan(&self, plan: Plan) -> Result<(), Failure> {
+    fn write_plan(&self, plan: Plan) -> Result<(), CommandError> {
         let text = match plan {
             Plan::StartOver(number) => &format!("start over {number}"),
             Plan::ReplaceNetworkFile => "list checkpoint",
@@ -118,7 +118,7 @@ impl NextFolder {
     }
 
     /// Deletes the folder. It is renamed first, since a part of it could pass for a prepared node.
-    fn clear(&self) -> Result<(), Failure> {
+    fn clear(&self) -> Result<(), CommandError> {
         self.rename_and_delete().map_err(|error| file::write_failure(&self.0, &error))
     }
 
@@ -146,7 +146,7 @@ fn free_number(layers: &Layers) -> u32 {
 
 /// Copies those of these files that can be read into a new folder for old files, and returns its
 /// number. A file that the card cannot deliver is lost already, and must not block its own repair.
-fn keep(layers: &Layers, files: &[(&Path, &str)]) -> Result<u32, Failure> {
+fn keep(layers: &Layers, files: &[(&Path, &str)]) -> Result<u32, CommandError> {
     let number = free_number(layers);
     let folder = old_folder(&layers.sign_state_dir(), number);
 
@@ -163,25 +163,27 @@ fn keep(layers: &Layers, files: &[(&Path, &str)]) -> Result<u32, Failure> {
 }
 
 /// Takes a lock. `if_held` is the error if another process has it, and any other error is the disk's.
-fn lock(path: &Path, if_held: &str) -> Result<Lock, Failure> {
+fn lock(path: &Path, if_held: &str) -> Result<Lock, CommandError> {
     Lock::acquire(path).map_err(|error| match error {
-        LockError::Held { .. } => Failure::new(Exit::Later, "in_use", if_held).with_cause(&error),
+        LockError::Held { .. } => {
+            CommandError::new(Exit::Later, "in_use", if_held).with_cause(&error)
+        }
         LockError::Io(error) => file::write_failure(path, &error),
     })
 }
 
 /// Writes a file that only its owner may read, and makes its folder if needed.
-fn write_private(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
+fn write_private(path: &Path, bytes: &[u8]) -> Result<(), CommandError> {
     directory::make(directory::folder_of(path))
         .map_err(|error| file::write_failure(path, &error))?;
     file::replace(path, bytes, 0o600)
 }
 
-fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
+fn copy(from: &Path, to: &Path) -> Result<(), CommandError> {
     write_private(to, &fs::read(from).map_err(|error| read_failure(from, &error))?)
 }
 
-fn read_failure(path: &Path, error: &io::Error) -> Failure {
+fn read_failure(path: &Path, error: &io::Error) -> CommandError {
     file::io_failure("file", format!("{} cannot be read", path.display()), error)
 }
 

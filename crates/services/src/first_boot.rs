@@ -17,8 +17,8 @@
 //!    corrected, and `hypernode-board.txt` beside the file says what is wrong.
 //!
 //! The board is not online yet. So the section `[hypernode]` is saved, and `first-boot --join` uses
-//! it later (`join`). Without that section the board waits on its setup page, whose `wish` comes to
-//! the same command through `wish_files`. The file of a public network may also lie on the card
+//! it later (`join`). Without that section the board waits on its setup page, whose `setup_request` comes to
+//! the same command through `setup_files`. The file of a public network may also lie on the card
 //! (`card_network`).
 //!
 //! This is part of the program so that it is tested like the rest. cloud-init would add 46
@@ -30,10 +30,10 @@ use std::fs::OpenOptions;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::{config, file, stored_toml};
-use hypernode_base::text::output::print_stderr;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::{config, file, stored_toml};
+use hypernode_cli_support::text::output::print_stderr;
 use hypernode_node::disk::directory::folder_of;
 use hypernode_node::disk::toml_error;
 use hypernode_node::http::login::LoginFile;
@@ -46,11 +46,11 @@ mod card_network;
 mod change;
 pub mod join;
 mod section;
+pub(crate) mod setup_files;
+pub mod setup_request;
 mod ssh_key;
 #[cfg(test)]
 mod tests;
-pub mod wish;
-pub(crate) mod wish_files;
 mod wlan;
 mod word_processor;
 
@@ -87,7 +87,7 @@ enum PageState {
 impl PageState {
     /// Looks at the system under `root`. On a new card this opens the hour in which the first
     /// visitor sets the password. That happens here, before a wish on the card can make the node.
-    fn open(root: &Path) -> Result<PageState, Failure> {
+    fn open(root: &Path) -> Result<PageState, CommandError> {
         if !file::exists(&below_root(root, SETUP_UNIT))? {
             return Ok(PageState::Absent);
         }
@@ -108,7 +108,7 @@ fn below_root(root: &Path, path: &str) -> PathBuf {
 }
 
 /// Lets the first visitor set the page's password, unless this data directory has had its hour.
-pub(crate) fn open_first_claim(data_dir: &Path) -> Result<(), Failure> {
+pub(crate) fn open_first_claim(data_dir: &Path) -> Result<(), CommandError> {
     let logins = LoginFile::in_dir(data_dir);
     if logins.exists() {
         return Ok(());
@@ -126,7 +126,7 @@ pub struct Preseed {
 impl Preseed {
     /// Applies the file, and writes the report beside it. Returns the mistakes that were found, or
     /// `None` if the board is already set up and there is nothing to do.
-    pub fn run(&self) -> Result<Option<Vec<String>>, Failure> {
+    pub fn run(&self) -> Result<Option<Vec<String>>, CommandError> {
         let report = self.file.with_file_name(REPORT_FILE);
         let page =
             if self.is_dry_run { PageState::Absent } else { PageState::open(Path::new("/"))? };
@@ -158,7 +158,7 @@ impl Preseed {
                 || results.failed_sections.contains_key("hypernode")
                 || Path::new(join::PENDING_JOIN_FILE).exists();
             if !may_have_chosen && let Some(name) = network_file {
-                match card_network::save_wish(&self.file.with_file_name(name)) {
+                match card_network::save_request(&self.file.with_file_name(name)) {
                     Ok(()) => results.applied.push(name.to_owned()),
                     Err(why) => results.mistakes.push(format!("{name}: {why}")),
                 }
@@ -269,7 +269,7 @@ impl Preseed {
     }
 
     /// Leaves only these sections in the file.
-    fn retain_sections(&self, sections: &Table) -> Result<(), Failure> {
+    fn retain_sections(&self, sections: &Table) -> Result<(), CommandError> {
         let failed = |error: io::Error| {
             file::io_failure("file", format!("{} cannot be deleted", self.file.display()), &error)
         };

@@ -14,11 +14,11 @@
 
 use std::path::PathBuf;
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::config::Layers;
-use hypernode_base::input::config::fault::Source;
-use hypernode_base::input::{file, secret};
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::config::Layers;
+use hypernode_cli_support::input::config::error::Source;
+use hypernode_cli_support::input::{file, secret};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::network::Network;
 use hypernode_node::disk::sign_state_file::SignStateFile;
@@ -47,7 +47,7 @@ pub struct Migration {
     pub warnings: Vec<String>,
 }
 
-pub fn migrate(layers: &Layers) -> Result<Migration, Failure> {
+pub fn migrate(layers: &Layers) -> Result<Migration, CommandError> {
     // Whatever can be refused is refused before the first file changes.
     let old_network = match layers.network_file() {
         Some(path) => OldNetwork::read(&path)?,
@@ -117,7 +117,7 @@ pub fn migrate(layers: &Layers) -> Result<Migration, Failure> {
 
 /// Removes `lives_with` from a devnet node's configuration, so that it can run without the devnet.
 /// Returns the path of the backup.
-fn detach_from_devnet(layers: &Layers) -> Result<Option<PathBuf>, Failure> {
+fn detach_from_devnet(layers: &Layers) -> Result<Option<PathBuf>, CommandError> {
     let source = layers.raw.get(SettingKey::LivesWith).map(|setting| &setting.source);
     let Some(Source::Line(path, number)) = source else { return Ok(None) };
     let text = file::read(path, u64::from(u32::MAX), "configuration")?;

@@ -11,10 +11,10 @@
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::{config, file, secret, sign_state};
-use hypernode_base::text::output::print_stderr;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::{config, file, secret, sign_state};
+use hypernode_cli_support::text::output::print_stderr;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::{Endpoint, Family};
 use hypernode_core::types::host_port::HostPort;
@@ -93,25 +93,29 @@ impl PagePort {
 
 impl NewNode {
     /// Like `prepare`, but fails if the node already has a configuration.
-    pub fn prepare_unconfigured(options: NodeOptions) -> Result<NewNode, Failure> {
+    pub fn prepare_unconfigured(options: NodeOptions) -> Result<NewNode, CommandError> {
         NewNode::refuse_if_configured(options.dir.as_deref())?;
         NewNode::prepare(options)
     }
 
     /// Fails if the node has a configuration. Makes no file.
-    pub fn refuse_if_configured(dir: Option<&Path>) -> Result<(), Failure> {
+    pub fn refuse_if_configured(dir: Option<&Path>) -> Result<(), CommandError> {
         let (config, _) = config_and_data_dir(dir)?;
         // If we may not look, `prepare` says what to do about that.
         if !config.exists() {
             return Ok(());
         }
         let start = systemd::start_command_text(&config);
-        Err(Failure::new(Exit::Failed, "exists", format!("{} exists already", config.display()))
-            .action(format!("this node has been made already; to start it: {start}")))
+        Err(CommandError::new(
+            Exit::Failed,
+            "exists",
+            format!("{} exists already", config.display()),
+        )
+        .action(format!("this node has been made already; to start it: {start}")))
     }
 
     /// Makes key and directories.
-    fn prepare(options: NodeOptions) -> Result<NewNode, Failure> {
+    fn prepare(options: NodeOptions) -> Result<NewNode, CommandError> {
         let dir = options.dir.as_deref();
         let (config, data_dir) = config_and_data_dir(dir)?;
         let mut node = NewNode {
@@ -128,7 +132,7 @@ impl NewNode {
 
         let advice = "use sudo if hypernode is installed as a package; otherwise keep the node in \
                       a directory of your own: --dir ~/village";
-        let with_advice = |failure: Failure| match node.options.dir {
+        let with_advice = |failure: CommandError| match node.options.dir {
             Some(_) => failure,
             None => failure.action(advice),
         };
@@ -136,7 +140,7 @@ impl NewNode {
         node.config_existed = file::exists(&node.config).map_err(with_advice)?;
         if node.api_socket.as_os_str().len() > SOCKET_PATH_MAX {
             let message = format!("{} is too long for a Unix socket", node.api_socket.display());
-            return Err(Failure::new(Exit::Configuration, "api_socket", message)
+            return Err(CommandError::new(Exit::Configuration, "api_socket", message)
                 .action("choose a directory with a shorter path"));
         }
 
@@ -162,7 +166,7 @@ impl NewNode {
     }
 
     /// Completes the node for the network in `file`, which is not copied.
-    pub fn init(&self, network: &Network, file: &str) -> Result<NodeOutcome, Failure> {
+    pub fn init(&self, network: &Network, file: &str) -> Result<NodeOutcome, CommandError> {
         let in_config = absolute(Path::new(file))?;
         self.finish(network, &in_config, default_listen(network, &self.public_key), &[])?;
         Ok(NodeOutcome::Initialised {
@@ -183,7 +187,7 @@ impl NewNode {
         network: &Network,
         name: Name,
         is_draft: bool,
-    ) -> Result<NodeOutcome, Failure> {
+    ) -> Result<NodeOutcome, CommandError> {
         let file = self.write_network(network)?;
         if is_draft {
             self.defer_sign_state()?;
@@ -209,7 +213,7 @@ impl NewNode {
     }
 
     /// Saves the choice in the settings, since the page could not change it in the configuration.
-    pub fn save_mailbox(&self, choice: &MailboxChoice) -> Result<(), Failure> {
+    pub fn save_mailbox(&self, choice: &MailboxChoice) -> Result<(), CommandError> {
         let file = SettingsFile::in_dir(&self.data_dir);
         let written = file.read().and_then(|mut settings| {
             settings.mailbox = Some(choice.as_str().to_owned());
@@ -231,7 +235,7 @@ impl NewNode {
 
     /// Writes the file of a network beside the configuration. Without a configuration no node uses
     /// a file that is there already, so it is moved aside.
-    fn write_network(&self, network: &Network) -> Result<PathBuf, Failure> {
+    fn write_network(&self, network: &Network) -> Result<PathBuf, CommandError> {
         let path = self.network_file();
         if file::exists(&path)? {
             let aside =
@@ -253,7 +257,7 @@ impl NewNode {
         choice: &Path,
         listen: Endpoint,
         peers: &[HostPort],
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CommandError> {
         let mark = std::fs::read_to_string(self.sign_state_dir.join(UNUSED_KEY_MARKER_FILE));
         if !self.key_existed || mark.is_ok_and(|key| key == self.public_key.to_string()) {
             sign_state::begin(&self.sign_state_dir, network, self.public_key)?;
@@ -269,7 +273,7 @@ impl NewNode {
     ///
     /// The sign state is written first, and is *missing*. So whatever is interrupted, and whichever
     /// release runs next, the key does not sign before it has learned what it has signed.
-    fn install_used_key(&mut self, key: &SecretKey, network: &Network) -> Result<(), Failure> {
+    fn install_used_key(&mut self, key: &SecretKey, network: &Network) -> Result<(), CommandError> {
         sign_state::mark_missing(&self.sign_state_dir, network, key.public())?;
         if self.key_existed && self.public_key != key.public() {
             draft::move_aside(&self.key, &self.key.with_extension("old.pem"))
@@ -282,13 +286,13 @@ impl NewNode {
 
     /// Leaves the sign state, which belongs to one network, to the node's first start. If that is
     /// after the network has begun, the node listens before it signs.
-    fn defer_sign_state(&mut self) -> Result<(), Failure> {
+    fn defer_sign_state(&mut self) -> Result<(), CommandError> {
         self.key_existed = true;
         self.mark_key_as_used()
     }
 
     /// From now on the key counts as one that may have signed.
-    fn mark_key_as_used(&self) -> Result<(), Failure> {
+    fn mark_key_as_used(&self) -> Result<(), CommandError> {
         file::remove(&self.sign_state_dir.join(UNUSED_KEY_MARKER_FILE))
     }
 
@@ -332,12 +336,12 @@ impl NewNode {
 }
 
 /// The configuration and the data directory of the node in `dir`, or of the installed one.
-pub fn config_and_data_dir(dir: Option<&Path>) -> Result<(PathBuf, PathBuf), Failure> {
+pub fn config_and_data_dir(dir: Option<&Path>) -> Result<(PathBuf, PathBuf), CommandError> {
     let config = place(dir, config::CONFIG_FILE_NAME, config::FILE)?;
     Ok((config, place(dir, DATA_DIR_NAME, settings::DATA_DIR)?))
 }
 
-fn place(dir: Option<&Path>, name: &str, installed: &str) -> Result<PathBuf, Failure> {
+fn place(dir: Option<&Path>, name: &str, installed: &str) -> Result<PathBuf, CommandError> {
     match dir {
         Some(dir) => absolute(&dir.join(name)),
         None => Ok(installed.into()),
@@ -376,15 +380,19 @@ pub fn wildcard_endpoint(port: u16) -> Endpoint {
 }
 
 /// A path that does not depend on the current directory.
-pub fn absolute(path: &Path) -> Result<PathBuf, Failure> {
+pub fn absolute(path: &Path) -> Result<PathBuf, CommandError> {
     std::path::absolute(path).map_err(|error| {
-        Failure::new(Exit::Failed, "directory", format!("{} cannot be resolved", path.display()))
-            .with_cause(&error)
-            .action("name it in full")
+        CommandError::new(
+            Exit::Failed,
+            "directory",
+            format!("{} cannot be resolved", path.display()),
+        )
+        .with_cause(&error)
+        .action("name it in full")
     })
 }
 
-fn make_folder(path: &Path) -> Result<(), Failure> {
+fn make_folder(path: &Path) -> Result<(), CommandError> {
     directory::make(path).map_err(|error| {
         let message = format!("directory {} cannot be made", path.display());
         file::io_failure("directory", message, &error)

@@ -15,11 +15,11 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use hypernode_base::failure::Failure;
-use hypernode_base::input::config::raw::drop_in_files;
-use hypernode_base::input::config::{self, Layers};
-use hypernode_base::input::parent;
-use hypernode_base::text::output::print_stderr;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::input::config::raw::drop_in_files;
+use hypernode_cli_support::input::config::{self, Layers};
+use hypernode_cli_support::input::parent;
+use hypernode_cli_support::text::output::print_stderr;
 use hypernode_node::disk::directory::{Lock, LockError};
 use hypernode_node::disk::file_permissions::restore_owner_bits;
 use hypernode_node::disk::run_mark::RunMarkFile;
@@ -32,7 +32,7 @@ use super::change::last_good::LastGood;
 use super::change::last_good::review::{Finding, Review};
 use board::Board;
 use next::Next;
-pub use trouble::Way;
+pub use trouble::RepairAction;
 
 mod backup;
 mod board;
@@ -85,7 +85,7 @@ pub fn waits_on_its_page(named: &Path) -> bool {
 }
 
 /// The package's first step of a start, which alone may write beside the configuration.
-pub fn install_only(config: &Path) -> Result<(), Failure> {
+pub fn install_only(config: &Path) -> Result<(), CommandError> {
     install::configuration(&review(config)?.layers)?;
     save_good_files(config);
     Ok(())
@@ -95,8 +95,8 @@ pub fn install_only(config: &Path) -> Result<(), Failure> {
 /// the page would not help.
 pub fn supervise(
     config: &Path,
-    run_node: impl FnOnce(Layers, Option<Rescue>) -> Result<AfterStop, Failure>,
-) -> Result<AfterStop, Failure> {
+    run_node: impl FnOnce(Layers, Option<Rescue>) -> Result<AfterStop, CommandError>,
+) -> Result<AfterStop, CommandError> {
     let Review { layers, .. } = review(config)?;
     parent::exit_with_parent(&layers)?;
     if is_running(&layers) {
@@ -151,7 +151,7 @@ fn is_running(layers: &Layers) -> bool {
 
 /// The configuration for a running node that reloads it. Lost settings keep their values, as they did
 /// at its start.
-pub fn reload(config: &Path) -> Result<Layers, Failure> {
+pub fn reload(config: &Path) -> Result<Layers, CommandError> {
     let Review { layers, finding } = Review::of(config)?;
     match finding {
         Some(Finding::Unusable(failure)) => Err(failure),
@@ -179,7 +179,7 @@ pub fn save_good_files(config: &Path) {
 
 /// Reads the configuration. First it gives the node's user access to the node's own files again,
 /// since a wrong mode is damage too.
-fn review(config: &Path) -> Result<Review, Failure> {
+fn review(config: &Path) -> Result<Review, CommandError> {
     const READ: u32 = 0o400;
     const READ_WRITE: u32 = 0o600;
 

@@ -13,21 +13,21 @@
 
 use std::path::{Path, PathBuf};
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::config::{self, Layers};
-use hypernode_base::input::peer_client::{PeerClient, with_peer};
-use hypernode_base::input::{file, network_file, secret, sign_state};
-use hypernode_base::text::output::{escape_path, print_stderr};
-use hypernode_base::text::progress::Progress;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::config::{self, Layers};
+use hypernode_cli_support::input::peer_client::{PeerClient, with_peer};
+use hypernode_cli_support::input::{file, network_file, secret, sign_state};
+use hypernode_cli_support::text::output::{escape_path, print_stderr};
+use hypernode_cli_support::text::progress::Progress;
 use hypernode_core::contract::event::RestoredKey;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::key::{PublicKey, SecretKey};
 use hypernode_core::types::network::Network;
+use hypernode_node::api_types::join_line;
 use hypernode_node::disk::draft;
 use hypernode_node::disk::restore_file::PendingRestore;
 use hypernode_node::disk::settings::SettingsFile;
-use hypernode_node::documents::join_line;
 use hypernode_node::settings::{DATA_DIR, KEY_FILE, SIGN_DIR};
 use serde::Serialize;
 
@@ -95,7 +95,7 @@ impl LedgerSource {
 
 impl Server {
     /// Fails if this machine cannot be that server. Changes nothing.
-    pub fn plan(network: Network, options: ServerOptions) -> Result<Server, Failure> {
+    pub fn plan(network: Network, options: ServerOptions) -> Result<Server, CommandError> {
         require_package()?;
         let machine = observe_machine()?;
         let saved_key = options.saved_key.as_ref().map(SecretKey::public);
@@ -106,7 +106,7 @@ impl Server {
             let message = "this server has a node already, whose contact stays as it is";
             let advice = "leave out --contact. Change `contact` in /etc/hypernode/hypernode.toml, \
                           or if that has none, run `sudo hypernode watch --contact -`";
-            return Err(Failure::usage(message).action(advice));
+            return Err(CommandError::usage(message).action(advice));
         }
         Ok(Server { network, options, machine, public_key })
     }
@@ -126,7 +126,7 @@ impl Server {
     }
 
     /// Returns when the ledger is up to date, and the node's service can see it.
-    pub fn prepare_ledger(&self) -> Result<(), Failure> {
+    pub fn prepare_ledger(&self) -> Result<(), CommandError> {
         match &self.options.ledger {
             LedgerSource::Follower(coin_node) => follower::start(&self.network, coin_node),
             LedgerSource::File(path) => home_ledger::show_to_service(path),
@@ -135,7 +135,7 @@ impl Server {
 
     /// Returns the path of the network file. A node that exists keeps its own, which may be newer
     /// than the line.
-    pub fn write_network_file(&self) -> Result<PathBuf, Failure> {
+    pub fn write_network_file(&self) -> Result<PathBuf, CommandError> {
         if let Some(path) = self.machine.node.as_ref().and_then(|node| node.network_file.clone()) {
             return Ok(path);
         }
@@ -154,7 +154,7 @@ impl Server {
     }
 
     /// Makes the node unless it exists, switches updates on, and starts the services.
-    pub fn start(self, network_file: &Path) -> Result<ServerOutcome, Failure> {
+    pub fn start(self, network_file: &Path) -> Result<ServerOutcome, CommandError> {
         if !systemctl::is_active("hypernode") {
             self.refuse_if_key_runs_elsewhere()?;
         }
@@ -190,7 +190,7 @@ impl Server {
 
     /// Asks each host of the network for its key. A node that is off or cut off goes unnoticed
     /// here, and the sign state has to catch it.
-    fn refuse_if_key_runs_elsewhere(&self) -> Result<(), Failure> {
+    fn refuse_if_key_runs_elsewhere(&self) -> Result<(), CommandError> {
         let mut progress = Progress::new();
         for host in join_line::hosts(&self.network) {
             progress.show(format_args!("asking whether {host} has this key "));
@@ -201,7 +201,7 @@ impl Server {
             if answer.is_ok_and(|key| key == self.public_key) {
                 let message =
                     format!("the node at {host} runs with this key, and two must never sign");
-                return Err(Failure::new(Exit::Elsewhere, "key_elsewhere", message).action(
+                return Err(CommandError::new(Exit::Elsewhere, "key_elsewhere", message).action(
                     "see that you have the right key. If that server is to be replaced, first run \
                      `sudo systemctl disable --now hypernode` and `sudo hypernode-wallet timer-off` there",
                 ));
@@ -213,7 +213,7 @@ impl Server {
     /// Installs the saved key, unless it is there. The sign state is written first, and is
     /// *missing*, so the key does not sign too early even after a power cut. The pending restore
     /// lets the node end that wait by itself (`restored_key.rs` in the core).
-    fn restore_key(&self) -> Result<bool, Failure> {
+    fn restore_key(&self) -> Result<bool, CommandError> {
         let Some(key) = &self.options.saved_key else { return Ok(false) };
         if self.machine.key.is_some() {
             return Ok(false);
@@ -231,19 +231,27 @@ impl Server {
 }
 
 /// Fails unless we are root on a machine with the package.
-pub fn require_package() -> Result<(), Failure> {
+pub fn require_package() -> Result<(), CommandError> {
     if !is_service_config(Path::new(config::FILE)) {
-        return Err(Failure::new(Exit::Missing, "no_package", "this needs the Debian package")
-            .action("install it, or see docs/operate/launch-by-hand.md"));
+        return Err(CommandError::new(
+            Exit::Missing,
+            "no_package",
+            "this needs the Debian package",
+        )
+        .action("install it, or see docs/operate/launch-by-hand.md"));
     }
     if !rustix::process::geteuid().is_root() {
-        return Err(Failure::new(Exit::Permission, "permission", "only root can set up a server")
-            .action("run it with sudo"));
+        return Err(CommandError::new(
+            Exit::Permission,
+            "permission",
+            "only root can set up a server",
+        )
+        .action("run it with sudo"));
     }
     Ok(())
 }
 
-fn observe_machine() -> Result<Machine, Failure> {
+fn observe_machine() -> Result<Machine, CommandError> {
     let mut key_file = PathBuf::from(KEY_FILE);
     let mut node = None;
     if file::exists(Path::new(config::FILE))? {
@@ -273,7 +281,7 @@ fn read_contact() -> Option<Contact> {
 }
 
 /// False if the package names no publishers, as one that the maintainer has built may not.
-fn enable_updates() -> Result<bool, Failure> {
+fn enable_updates() -> Result<bool, CommandError> {
     match update::enable::run() {
         Ok(publishers) => {
             print_stderr(publishers);

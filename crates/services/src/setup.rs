@@ -5,7 +5,7 @@
 //! password, and then says which network to join, or names a new one. Password and tokens are files
 //! in the node's data directory, so the node has them when it takes the address over.
 //!
-//! The server only validates the wish and leaves it in `WishFiles`. On a card a root service
+//! The server only validates the wish and leaves it in `SetupFiles`. On a card a root service
 //! fulfils it from there; anywhere else this process does. All state is in files, so after a power
 //! cut everything goes on where it was. `routes` answers the requests, and `restore` turns a backup
 //! file into a wish.
@@ -16,11 +16,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::api::non_empty_env_var;
-use hypernode_base::input::file;
-use hypernode_base::text::output::print_stderr;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::api::non_empty_env_var;
+use hypernode_cli_support::input::file;
+use hypernode_cli_support::text::output::print_stderr;
 use hypernode_core::types::endpoint::{Endpoint, Family};
 use hypernode_node::disk::directory::{self, Lock};
 use hypernode_node::disk::tokens::TokenFile;
@@ -36,7 +36,7 @@ use smol::future::FutureExt;
 
 use super::first_boot::join::{CommandArguments, NodeMaker};
 use super::first_boot::open_first_claim;
-use super::first_boot::wish_files::WishFiles;
+use super::first_boot::setup_files::SetupFiles;
 use routes::SetupRoutes;
 use server::Server;
 
@@ -77,11 +77,11 @@ pub enum Ending {
 
 impl SetupPage {
     /// Serves the page until the node exists. The port is free when this returns.
-    pub fn run(self) -> Result<Ending, Failure> {
+    pub fn run(self) -> Result<Ending, CommandError> {
         let maker = self.commands.as_ref().map(|arguments| NodeMaker {
             config: self.config.clone(),
             data_dir: self.data_dir.clone(),
-            wish_files: WishFiles::in_dir(&self.data_dir),
+            setup_files: SetupFiles::in_dir(&self.data_dir),
             pending: self.data_dir.join(PENDING_FILE),
             arguments: arguments.clone(),
         });
@@ -102,14 +102,14 @@ impl SetupPage {
         Ok(Ending::NodeExists)
     }
 
-    fn serve(&self, maker: Option<&NodeMaker>) -> Result<Ending, Failure> {
+    fn serve(&self, maker: Option<&NodeMaker>) -> Result<Ending, CommandError> {
         let dir = &self.data_dir;
         let at = self.port.at;
         directory::make(dir).map_err(|error| {
             file::write_failure(dir, &error).action("use sudo, or name a directory with --dir")
         })?;
         let _lock = Lock::acquire(&dir.join(LOCK_FILE)).map_err(|error| {
-            Failure::new(Exit::Later, "in_use", format!("{} cannot be set up", dir.display()))
+            CommandError::new(Exit::Later, "in_use", format!("{} cannot be set up", dir.display()))
                 .with_cause(&error)
                 .action("end the other `hypernode setup`, or name another directory with --dir")
         })?;
@@ -139,7 +139,7 @@ impl SetupPage {
     }
 
     /// Opens the owner's way in, and returns the address at which it begins.
-    fn admit_owner(&self) -> Result<String, Failure> {
+    fn admit_owner(&self) -> Result<String, CommandError> {
         let dir = &self.data_dir;
         let url = port_url(self.port.at);
         let is_card = self.commands.is_none();
@@ -161,7 +161,7 @@ impl SetupPage {
         Ok(format!("{url}/#token={token}"))
     }
 
-    async fn wait_for_node(&self) -> Result<(), Failure> {
+    async fn wait_for_node(&self) -> Result<(), CommandError> {
         while !file::exists(&self.config)? {
             Timer::after(POLL_INTERVAL).await;
         }
@@ -169,8 +169,8 @@ impl SetupPage {
     }
 }
 
-fn listen_failure(at: Endpoint, error: &io::Error) -> Failure {
-    Failure::new(Exit::Later, "listen", format!("cannot listen on {at}"))
+fn listen_failure(at: Endpoint, error: &io::Error) -> CommandError {
+    CommandError::new(Exit::Later, "listen", format!("cannot listen on {at}"))
         .with_cause(error)
         .action(how_to_change_address())
 }
@@ -200,7 +200,7 @@ pub fn port_url(at: Endpoint) -> String {
 }
 
 /// Tries the wishes that the page leaves, until the node exists.
-async fn make_node(maker: &NodeMaker) -> Result<(), Failure> {
+async fn make_node(maker: &NodeMaker) -> Result<(), CommandError> {
     while !file::exists(&maker.config)? {
         let Some(mut attempt) = maker.begin()? else {
             Timer::after(POLL_INTERVAL).await;
@@ -211,16 +211,16 @@ async fn make_node(maker: &NodeMaker) -> Result<(), Failure> {
         }
 
         let outcome = attempt.wait();
-        let before = maker.wish_files.progress();
+        let before = maker.setup_files.progress();
         maker.conclude(&outcome)?;
         match &outcome {
             Ok(told) => told.lines().for_each(print_stderr),
-            Err(_) if maker.wish_files.progress() == before => {}
+            Err(_) if maker.setup_files.progress() == before => {}
             Err(failure) => print_stderr(failure.message()),
         }
 
         for _ in 0..RETRY_POLLS {
-            if outcome.is_ok() || maker.wish_files.has_wish() {
+            if outcome.is_ok() || maker.setup_files.has_request() {
                 break;
             }
             Timer::after(POLL_INTERVAL).await;

@@ -29,11 +29,10 @@
 
 use std::path::{Path, PathBuf};
 
-use hypernode_base::failure::Failure;
+use hypernode_cli_support::error::CommandError;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_node::host::clock::SystemClock;
 
-use dead_end::DeadEnd;
 use description::Description;
 use machine::Machine;
 use memory::{Memory, Rejected};
@@ -42,10 +41,10 @@ use offer::Offer;
 use release::Package;
 use settings::{Policy, Settings};
 use source::{FETCH_DIR, Source};
+use stuck::StuckUpdateError;
 
 pub mod apply;
 mod bridge;
-mod dead_end;
 mod description;
 mod earning;
 pub mod enable;
@@ -66,6 +65,7 @@ pub mod release;
 pub mod settings;
 pub mod source;
 pub mod status;
+mod stuck;
 mod system;
 pub mod trial;
 mod turn;
@@ -106,7 +106,10 @@ pub struct VerifiedRelease {
 }
 
 impl VerifiedRelease {
-    pub fn fetch(settings: &Settings, source: Option<Source>) -> Result<VerifiedRelease, Failure> {
+    pub fn fetch(
+        settings: &Settings,
+        source: Option<Source>,
+    ) -> Result<VerifiedRelease, CommandError> {
         let source = source.unwrap_or_else(|| settings.source.clone());
         let description = Description::fetch(&source)?;
         let offer = description.verify(settings).map_err(refusal_failure)?;
@@ -122,7 +125,7 @@ impl VerifiedRelease {
         dir: &Path,
         settings: &Settings,
         source: Option<Source>,
-    ) -> Result<VerifiedRelease, Failure> {
+    ) -> Result<VerifiedRelease, CommandError> {
         let found = VerifiedRelease::fetch(settings, source.clone());
         if dir == Path::new(FETCH_DIR) {
             match found {
@@ -134,12 +137,12 @@ impl VerifiedRelease {
     }
 
     /// Whether the release is newer than this program. Fails if this machine has no way to it.
-    pub fn is_newer(&self) -> Result<bool, Failure> {
+    pub fn is_newer(&self) -> Result<bool, CommandError> {
         self.wanted_package().map(|package| package.is_some())
     }
 
     /// The package that this machine needs next, and where it is.
-    fn wanted_package(&self) -> Result<Option<(Package, Source)>, Failure> {
+    fn wanted_package(&self) -> Result<Option<(Package, Source)>, CommandError> {
         let Offer { release, moved } = &self.offer;
         self.machine.check_freshness(release).map_err(refusal_failure)?;
         // A bridge is kept even if another one must be installed first.
@@ -171,7 +174,7 @@ impl VerifiedRelease {
     }
 
     /// Copies the release into `dir`. Returns the path of the package to install, if there is one.
-    pub fn download(&self, dir: &Path) -> Result<Option<PathBuf>, Failure> {
+    pub fn download(&self, dir: &Path) -> Result<Option<PathBuf>, CommandError> {
         let path = match self.wanted_package() {
             Ok(Some((package, source))) => match package::download(&package, &source, dir) {
                 // A bridge leads on even if its package is gone.
@@ -204,8 +207,8 @@ impl VerifiedRelease {
     }
 }
 
-fn refusal_failure(why: release::Refusal) -> Failure {
-    DeadEnd::Refused(why).failure()
+fn refusal_failure(why: release::Refusal) -> CommandError {
+    StuckUpdateError::Refused(why).failure()
 }
 
 fn now() -> Timestamp {

@@ -18,9 +18,9 @@
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::input::api::ApiClient;
-use hypernode_base::input::config::Layers;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::input::api::ApiClient;
+use hypernode_cli_support::input::config::Layers;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::watch::Delivery;
 use hypernode_node::host::clock::SystemClock;
@@ -30,7 +30,7 @@ use smol::future::FutureExt;
 use smol::{Timer, future};
 
 use super::alerts::courier::Courier;
-use super::alerts::message::{Envelope, Message, Source};
+use super::alerts::message::{Envelope, OwnerMessage, Source};
 use super::alerts::queue::Attempt;
 use super::alerts::sender::Sender;
 use dispatcher::Dispatcher;
@@ -45,18 +45,18 @@ mod delegated;
 pub mod dispatcher;
 mod fixed_texts;
 mod memory;
-mod obstacles;
 mod outages;
 pub mod poller;
 mod rest;
 pub mod side_alerts;
 mod switch_off;
+mod unavailable;
 
 /// How long alerts about monitors wait for the node's first answer, which names second contacts.
 const FIRST_ANSWER_SECONDS_MAX: u64 = 8;
 
 /// Shows a new message to the user.
-type Print<'a> = &'a mut dyn FnMut(&Message) -> Result<(), Failure>;
+type Print<'a> = &'a mut dyn FnMut(&OwnerMessage) -> Result<(), CommandError>;
 
 /// The running watch service.
 pub struct WatchService {
@@ -86,7 +86,7 @@ impl WatchService {
         sender: Option<Sender>,
         state_file: Option<&Path>,
         is_fallback: bool,
-    ) -> Result<WatchService, Failure> {
+    ) -> Result<WatchService, CommandError> {
         Ok(WatchService {
             dispatcher: Dispatcher::new(sender.is_some(), state_file, is_fallback)?,
             courier: sender.map(Courier::new),
@@ -99,7 +99,11 @@ impl WatchService {
     }
 
     /// Lets a side product take part. `api` is a second client of the node.
-    pub fn add_side_alerts(&mut self, side: SideAlerts, api: ApiClient) -> Result<(), Failure> {
+    pub fn add_side_alerts(
+        &mut self,
+        side: SideAlerts,
+        api: ApiClient,
+    ) -> Result<(), CommandError> {
         if self.courier.is_some() && api.require_local().is_ok() {
             self.worker = Some((side.start_worker)(api, self.is_fallback)?);
         } else {
@@ -181,7 +185,7 @@ impl WatchService {
         &mut self,
         wanted: impl Future<Output = T>,
         print: Print,
-    ) -> Result<Option<T>, Failure> {
+    ) -> Result<Option<T>, CommandError> {
         let attempt = async {
             let Some(courier) = &self.courier else { return future::pending().await };
             Wakeup::AttemptEnded(courier.next_attempt().await)
@@ -212,7 +216,7 @@ impl WatchService {
         }
     }
 
-    fn send_alert(&mut self, envelope: Envelope, print: Print) -> Result<(), Failure> {
+    fn send_alert(&mut self, envelope: Envelope, print: Print) -> Result<(), CommandError> {
         let is_accepted = self.dispatcher.offer(self.uptime(), envelope.clone());
         if !is_accepted && let Source::Monitors(ticket) = envelope.source {
             self.report_to_worker(ticket, Delivery::Failed);

@@ -19,7 +19,7 @@ use hypernode_core::types::clock::Height;
 use hypernode_core::types::hash::{BlockHash, Hash, TxId};
 use hypernode_core::types::header::SignedHeader;
 use hypernode_core::types::key::SecretKey;
-use hypernode_core::types::message::{Message, Tip};
+use hypernode_core::types::message::{PeerMessage, Tip};
 use hypernode_core::types::point::Point;
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::sign::SignRecord;
@@ -57,7 +57,7 @@ pub(crate) struct Byzantine {
 }
 
 /// The virtual time at which to send a message, its receivers, and the message.
-type TimedSend = (u64, Vec<PeerId>, Rc<Message>);
+type TimedSend = (u64, Vec<PeerId>, Rc<PeerMessage>);
 
 /// What the wrapper does with a block that its node has forged.
 #[derive(Debug, Clone)]
@@ -65,9 +65,9 @@ enum BlockTactic {
     /// The block is sent unchanged.
     Honest,
     /// Half of the peers get this conflicting block instead.
-    SecondBlock(Rc<Message>),
+    SecondBlock(Rc<PeerMessage>),
     /// All peers get this block instead.
-    Replaced(Rc<Message>),
+    Replaced(Rc<PeerMessage>),
     /// The block is withheld until that time, or forever.
     Hidden { until: Option<u64> },
 }
@@ -111,25 +111,25 @@ impl Byzantine {
         if self.voter.hides_from_node(message) {
             return Some(Vec::new());
         }
-        if let Some(effects) = self.proposer.intercept_request(*peer, message) {
-            return Some(effects);
+        if let Some(outputs) = self.proposer.intercept_request(*peer, message) {
+            return Some(outputs);
         }
-        let answer = if let Message::WantBodies { request, points } = &**message {
+        let answer = if let PeerMessage::WantBodies { request, points } = &**message {
             let bodies: Vec<Vec<Tx>> =
                 points.iter().map_while(|point| self.secret_body(point)).collect();
             if bodies.is_empty() {
                 let hidden = points.iter().any(|point| self.is_hidden(&point.hash));
                 return hidden.then(Vec::new);
             }
-            Message::Bodies { request: *request, bodies }
-        } else if let Message::Want(ids) = &**message {
+            PeerMessage::Bodies { request: *request, bodies }
+        } else if let PeerMessage::Want(ids) = &**message {
             let mine = ids.iter().filter_map(|id| self.fabricated_txs.get(id));
             let mine: Vec<Tx> = mine.cloned().collect();
             if mine.is_empty() {
                 return None;
             }
-            Message::Messages(mine)
-        } else if let Message::NewBlock { header, .. } = &**message {
+            PeerMessage::Messages(mine)
+        } else if let PeerMessage::NewBlock { header, .. } = &**message {
             // If the node saw a block that the wrapper has signed, it would conclude that its key
             // is in use elsewhere.
             return self.fabricated_bodies.contains_key(&header.point()).then(Vec::new);
@@ -143,7 +143,7 @@ impl Byzantine {
     pub(crate) fn extra_replies(&mut self, event: &Input, view: &HostView) -> Vec<Output> {
         let Input::Received { peer, message, .. } = event else { return Vec::new() };
         let mut replies = Vec::new();
-        if let Message::Proposal(proposal) = &**message {
+        if let PeerMessage::Proposal(proposal) = &**message {
             replies.extend(self.proposer.copy_proposal(*peer, proposal, view));
         }
         if self.misbehaviours.contains(&FaultKind::Byzantine) {
@@ -162,20 +162,20 @@ impl Byzantine {
         matches!(self.tactics.get(hash), Some(BlockTactic::Hidden { .. }))
     }
 
-    /// Replaces the node's effects with those that the Byzantine host carries out.
-    pub(crate) fn tamper(&mut self, effects: Vec<Output>, view: &HostView) -> Vec<Output> {
-        let mut tampered = Vec::with_capacity(effects.len());
-        for effect in effects {
-            if let Output::Persist(batch) = &effect {
+    /// Replaces the node's outputs with those that the Byzantine host carries out.
+    pub(crate) fn tamper(&mut self, outputs: Vec<Output>, view: &HostView) -> Vec<Output> {
+        let mut tampered = Vec::with_capacity(outputs.len());
+        for output in outputs {
+            if let Output::Persist(batch) = &output {
                 self.learn_bodies(batch);
             }
             // The node may notice the wrapper's signatures and try to lock its sign state. Drop
             // that, so that it can restart.
-            let is_correction = matches!(effect, Output::Guard(SignRecord::Correction(_)));
-            if let Output::Send { peers, message } = effect {
+            let is_correction = matches!(output, Output::Guard(SignRecord::Correction(_)));
+            if let Output::Send { peers, message } = output {
                 self.tamper_with_send(peers, message, view, &mut tampered);
             } else if !is_correction {
-                tampered.push(effect);
+                tampered.push(output);
             }
         }
         let (due, delayed): (Vec<_>, _) =
@@ -203,7 +203,7 @@ impl Byzantine {
     fn tamper_with_send(
         &mut self,
         peers: Vec<PeerId>,
-        message: Rc<Message>,
+        message: Rc<PeerMessage>,
         view: &HostView,
         out: &mut Vec<Output>,
     ) {
@@ -224,12 +224,12 @@ impl Byzantine {
             }
             return;
         }
-        if let Message::NewBlock { header, .. } = &*message
+        if let PeerMessage::NewBlock { header, .. } = &*message
             && header.header.forger == self.key.public()
         {
             return self.tamper_with_block(peers, &message, header, view, out);
         }
-        if let Message::Tip(tip) = &*message {
+        if let PeerMessage::Tip(tip) = &*message {
             if self.is_hidden(&tip.point.hash) {
                 return;
             }
@@ -244,7 +244,7 @@ impl Byzantine {
     fn tamper_with_block(
         &mut self,
         peers: Vec<PeerId>,
-        message: &Rc<Message>,
+        message: &Rc<PeerMessage>,
         header: &SignedHeader,
         view: &HostView,
         out: &mut Vec<Output>,
@@ -273,12 +273,12 @@ impl Byzantine {
         }
     }
 
-    fn inflate_tip(&mut self, tip: &Tip) -> Message {
+    fn inflate_tip(&mut self, tip: &Tip) -> PeerMessage {
         let mut tip = *tip;
         tip.weight += 1 + self.rng.below(1000);
         tip.point.height = Height(tip.point.height.0 + self.rng.below(1000));
         tip.point.hash = BlockHash(self.random_hash());
-        Message::Tip(tip)
+        PeerMessage::Tip(tip)
     }
 
     fn random_hash(&mut self) -> Hash {
@@ -337,7 +337,7 @@ impl Byzantine {
         }
         let Some(Block { messages, .. }) = self.own_block(header, view) else { return false };
         let ids = messages.iter().map(Tx::id).collect();
-        let block = Rc::new(Message::NewBlock { header: header.clone(), ids });
+        let block = Rc::new(PeerMessage::NewBlock { header: header.clone(), ids });
         self.voter.coalition.hide_block(block, header.point(), messages);
         true
     }
@@ -356,19 +356,19 @@ impl Byzantine {
         header: &SignedHeader,
         forgery: BlockDefect,
         view: &HostView,
-    ) -> Option<Rc<Message>> {
+    ) -> Option<Rc<PeerMessage>> {
         let block = self.own_block(header, view)?;
         let block =
             forgery::corrupt_block(block, forgery, &self.key, view.participants, &mut self.rng);
         Some(Rc::new(self.announce(block, forgery != BlockDefect::MissingBody)))
     }
 
-    fn announce(&mut self, block: Block, with_body: bool) -> Message {
+    fn announce(&mut self, block: Block, with_body: bool) -> PeerMessage {
         let ids = block.messages.iter().map(Tx::id).collect();
         if with_body {
             self.fabricated_bodies.insert(block.header.point(), block.messages);
         }
-        Message::NewBlock { header: block.header, ids }
+        PeerMessage::NewBlock { header: block.header, ids }
     }
 
     /// Returns what this host sends in its coalition's newest fork attack.
@@ -404,7 +404,7 @@ impl Byzantine {
                 let message = forgery::inadmissible_tx(&self.key, view, &mut self.rng);
                 let id = message.id();
                 self.fabricated_txs.insert(id, message);
-                Message::Have(vec![id])
+                PeerMessage::Have(vec![id])
             }
             _ => self.senseless_message(),
         };
@@ -412,17 +412,17 @@ impl Byzantine {
     }
 
     /// Returns a well-formed message that makes no sense to its receiver.
-    fn senseless_message(&mut self) -> Message {
+    fn senseless_message(&mut self) -> PeerMessage {
         let request = self.rng.below_u32(u32::MAX);
         let point =
             Point { height: Height(self.rng.below(100)), hash: BlockHash(self.random_hash()) };
         match self.rng.below(6) {
-            0 => Message::Bodies { request, bodies: vec![Vec::new()] },
-            1 => Message::Headers { request, headers: Vec::new() },
-            2 => Message::Gone { request },
-            3 => Message::Have((0..64).map(|_| TxId(self.random_hash())).collect()),
-            4 => Message::WantHeaders { request, above: point },
-            _ => Message::WantBodies { request, points: vec![point; 128] },
+            0 => PeerMessage::Bodies { request, bodies: vec![Vec::new()] },
+            1 => PeerMessage::Headers { request, headers: Vec::new() },
+            2 => PeerMessage::Gone { request },
+            3 => PeerMessage::Have((0..64).map(|_| TxId(self.random_hash())).collect()),
+            4 => PeerMessage::WantHeaders { request, above: point },
+            _ => PeerMessage::WantBodies { request, points: vec![point; 128] },
         }
     }
 }

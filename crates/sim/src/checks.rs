@@ -1,7 +1,7 @@
 //! The invariants that are checked after every event. This file covers blocks and messages, and its
 //! submodules cover chains, votes and seals.
 //!
-//! A check sees a host's effects, its disk and the true time. It does not trust what the node
+//! A check sees a host's outputs, its disk and the true time. It does not trust what the node
 //! reports about itself, unless that report is what it checks.
 
 mod chain;
@@ -18,7 +18,7 @@ use hypernode_core::contract::event::{Answer, StopReason};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::note::{MissReason, Note, Ruling};
 use hypernode_core::contract::status::Status;
-use hypernode_core::contract::tables::{self, Reader};
+use hypernode_core::contract::tables::{self, DbView};
 use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::block::genesis;
 use hypernode_core::types::clock::{Height, Round, Slot};
@@ -26,7 +26,7 @@ use hypernode_core::types::evidence::{Offence, OffenceKind};
 use hypernode_core::types::hash::{BlockHash, TxId};
 use hypernode_core::types::header::SignedHeader;
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::message::{ByeReason, Message};
+use hypernode_core::types::message::{ByeReason, PeerMessage};
 use hypernode_core::types::point::Point;
 use hypernode_core::types::sign::{BlockRecord, ProtectionState};
 use hypernode_core::types::tx::{Body, Tx, TxKey};
@@ -189,17 +189,23 @@ impl InvariantChecker {
     }
 
     /// Checks a message that a host sends.
-    pub(crate) fn on_sent(&mut self, time: u64, index: usize, hosts: &[Host], message: &Message) {
-        if let Message::NewBlock { header, .. } = message {
+    pub(crate) fn on_sent(
+        &mut self,
+        time: u64,
+        index: usize,
+        hosts: &[Host],
+        message: &PeerMessage,
+    ) {
+        if let PeerMessage::NewBlock { header, .. } = message {
             self.on_block_sent(time, index, hosts, header);
         }
-        if let Message::Messages(list) = message {
+        if let PeerMessage::Messages(list) = message {
             list.iter().for_each(|tx| self.on_tx_sent(time, tx));
         }
-        if let Message::Vote(vote) = message {
+        if let PeerMessage::Vote(vote) = message {
             self.check_forwarded_vote(time, index, &hosts[index], vote);
         }
-        if let Message::Records(list) = message {
+        if let PeerMessage::Records(list) = message {
             self.check_records_flushed(time, index, &hosts[index], list);
             list.iter().for_each(|tx| self.on_tx_sent(time, tx));
         }

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use hypernode_core::contract::tables::{self, Batch, Reader, Table};
+use hypernode_core::contract::tables::{self, Batch, DbView, Table};
 use hypernode_core::types::seal::Quorum;
 use hypernode_core::types::sign::{ProtectionState, SignRecord, SignState};
 
@@ -192,7 +192,7 @@ impl Disk {
     }
 }
 
-impl Reader for Disk {
+impl DbView for Disk {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
         self.tables[table as usize].get(key).cloned()
     }

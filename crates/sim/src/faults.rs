@@ -28,7 +28,7 @@ pub enum FaultKind {
     Partition,
     /// What one host sends, to another or to all, does not arrive.
     OneWay,
-    /// A host stops between two effects, and starts again.
+    /// A host stops between two outputs, and starts again.
     Crash,
     /// A host's clock is off from the start.
     Skew,

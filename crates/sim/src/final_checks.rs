@@ -7,7 +7,7 @@ use hypernode_core::consensus::instance::timeout_ms;
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::note::ClockDistrust;
 use hypernode_core::contract::pruned::Floor;
-use hypernode_core::contract::tables::{self, Reader, StoredSeal, Table};
+use hypernode_core::contract::tables::{self, DbView, StoredSeal, Table};
 use hypernode_core::node::{Node, Setup};
 use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::rules::sealed::Anchor;

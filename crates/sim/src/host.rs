@@ -15,7 +15,7 @@ use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::{PublicKey, SecretKey};
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::message::compact::{CompactMessage, VotersTag};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::point::{Point, SealRef};
@@ -98,7 +98,7 @@ pub(crate) struct Host {
     pub is_unplugged: bool,
     pub ledger_view: LedgerView,
     /// The trust lists and restarts of an earlier database, which the node is given at each start.
-    pub way_back: Vec<Input>,
+    pub recovery_state: Vec<Input>,
     /// The seal on which the key had last voted when the owner gave the database up.
     pub last_vote_on_lost_chain: Option<u64>,
 }
@@ -107,8 +107,8 @@ pub(crate) struct Host {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ScheduledCrash {
     pub trigger: CrashTrigger,
-    /// How many effects are still carried out after the trigger.
-    pub effects_left: u64,
+    /// How many outputs are still carried out after the trigger.
+    pub outputs_left: u64,
     /// The crash is cancelled if it has not happened by this time.
     pub until: u64,
     pub down_ms: u64,
@@ -121,7 +121,7 @@ pub(crate) struct ScheduledCrash {
 /// What a crash waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CrashTrigger {
-    /// Effects are counted from now on.
+    /// Outputs are counted from now on.
     Any,
     /// The event in which the host forges.
     Forging,
@@ -166,7 +166,7 @@ impl Host {
             should_run: false,
             is_unplugged: false,
             ledger_view: LedgerView::Frozen,
-            way_back: Vec::new(),
+            recovery_state: Vec::new(),
             last_vote_on_lost_chain: None,
         }
     }
@@ -271,25 +271,25 @@ impl Host {
             self.crash = None;
             return;
         }
-        let is_triggered = outputs.iter().any(|effect| match crash.trigger {
+        let is_triggered = outputs.iter().any(|output| match crash.trigger {
             CrashTrigger::Any => true,
-            CrashTrigger::Forging => is_forging(effect, &own),
-            CrashTrigger::Voting => is_voting(effect, &own),
-            CrashTrigger::Locking => is_locking(effect),
+            CrashTrigger::Forging => is_forging(output, &own),
+            CrashTrigger::Voting => is_voting(output, &own),
+            CrashTrigger::Locking => is_locking(output),
         });
         if is_triggered {
             crash.trigger = CrashTrigger::Any;
         }
     }
 
-    /// Counts down one effect. Returns the crash if it happens before that effect.
+    /// Counts down one output. Returns the crash if it happens before that output.
     pub(crate) fn count_down_crash(&mut self) -> Option<ScheduledCrash> {
         let crash = self.crash.as_mut()?;
         if crash.trigger != CrashTrigger::Any {
             return None;
         }
-        if crash.effects_left > 0 {
-            crash.effects_left -= 1;
+        if crash.outputs_left > 0 {
+            crash.outputs_left -= 1;
             return None;
         }
         self.crash.take()
@@ -297,8 +297,8 @@ impl Host {
 }
 
 /// The votes in a frame that a host sends, if they are packed and of its present voters.
-pub(crate) fn unpack_votes(sender: &Host, message: &Message) -> Option<Vec<Vote>> {
-    let Message::Compact(CompactMessage::Votes(packed)) = message else { return None };
+pub(crate) fn unpack_votes(sender: &Host, message: &PeerMessage) -> Option<Vec<Vote>> {
+    let PeerMessage::Compact(CompactMessage::Votes(packed)) = message else { return None };
     let voters = &sender.node()?.sealed_state().voters;
     if packed.voters != VotersTag::of(&voters_digest(voters)) {
         return None;
@@ -306,21 +306,21 @@ pub(crate) fn unpack_votes(sender: &Host, message: &Message) -> Option<Vec<Vote>
     Some(packed.unpack(|position: u16| Some(voters.get(usize::from(position))?.public_key)))
 }
 
-fn is_forging(effect: &Output, own: &PublicKey) -> bool {
-    if let Output::Send { message, .. } = effect {
-        return matches!(&**message, Message::NewBlock { header, .. } if header.header.forger == *own);
+fn is_forging(output: &Output, own: &PublicKey) -> bool {
+    if let Output::Send { message, .. } = output {
+        return matches!(&**message, PeerMessage::NewBlock { header, .. } if header.header.forger == *own);
     }
-    matches!(effect, Output::Guard(SignRecord::Block(_)) | Output::Note(Note::Forged { .. }))
+    matches!(output, Output::Guard(SignRecord::Block(_)) | Output::Note(Note::Forged { .. }))
 }
 
-fn is_voting(effect: &Output, own: &PublicKey) -> bool {
-    if let Output::Send { message, .. } = effect {
+fn is_voting(output: &Output, own: &PublicKey) -> bool {
+    if let Output::Send { message, .. } = output {
         return message.votes().iter().any(|vote| vote.voter == *own);
     }
-    matches!(effect, Output::Guard(SignRecord::Vote(_)))
+    matches!(output, Output::Guard(SignRecord::Vote(_)))
 }
 
-fn is_locking(effect: &Output) -> bool {
-    let Output::Persist(batch) = effect else { return false };
+fn is_locking(output: &Output) -> bool {
+    let Output::Persist(batch) = output else { return false };
     batch.0.iter().any(|((table, _), value)| *table == Table::Prepared && value.is_some())
 }

@@ -11,7 +11,7 @@ use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::pow::{
-    COIN, Order, OrderKind, PowAddress, PowBlock, PowBlockRef, PowRow,
+    COIN, PowAddress, PowBlock, PowBlockRef, PowRow, RegistryRequest, RegistryRequestKind,
 };
 
 use super::participants::Participants;
@@ -235,18 +235,23 @@ impl Transaction {
                 return PowRow { sender, recipient, sent: units, received: units, order: None };
             }
             Transaction::Register { owner, reward, host } if reward == owner => {
-                (owner, OrderKind::Register, order_data(host, participants))
+                (owner, RegistryRequestKind::Register, order_data(host, participants))
             }
             Transaction::Register { owner, reward, host } => {
                 let data = order_data(host, participants);
-                (owner, OrderKind::Register, format!("{data},reward={}", address_of(reward)))
+                (
+                    owner,
+                    RegistryRequestKind::Register,
+                    format!("{data},reward={}", address_of(reward)),
+                )
             }
             Transaction::Unregister { owner, host } => {
-                (owner, OrderKind::Unregister, order_data(host, participants))
+                (owner, RegistryRequestKind::Unregister, order_data(host, participants))
             }
         };
         let sender = address_of(owner);
-        let order = Some(Box::new(Order { height, sender: sender.to_string(), kind, data }));
+        let order =
+            Some(Box::new(RegistryRequest { height, sender: sender.to_string(), kind, data }));
         PowRow { sender: Some(sender), recipient: None, sent: 0, received: 0, order }
     }
 }

@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use hypernode_core::contract::event::PeerId;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::rng::Rng;
 
 /// Latency of a pair of hosts, one way, in milliseconds.
@@ -33,7 +33,7 @@ pub(crate) const DIAL_TIMEOUT_MS: u64 = 10_000;
 /// A message in transit. All its receivers share the content.
 #[derive(Debug, Clone)]
 pub struct Frame {
-    pub message: Rc<Message>,
+    pub message: Rc<PeerMessage>,
     pub bytes: u32,
     /// The frame's sequence number among all frames of the run.
     pub number: u64,
@@ -313,10 +313,12 @@ impl Net {
         Delivery::Twice(arrival, arrival + delay)
     }
 
-    fn draw_duplicate(&mut self, message: &Message, from: usize) -> bool {
+    fn draw_duplicate(&mut self, message: &PeerMessage, from: usize) -> bool {
         let per_mille = self.impairments[from].duplicates_per_mille;
-        let is_gossip =
-            matches!(message, Message::Tip(_) | Message::Have(_) | Message::NewBlock { .. });
+        let is_gossip = matches!(
+            message,
+            PeerMessage::Tip(_) | PeerMessage::Have(_) | PeerMessage::NewBlock { .. }
+        );
         per_mille > 0 && is_gossip && self.rng.below(1000) < per_mille
     }
 

@@ -32,7 +32,7 @@ mod urgent;
 use std::rc::Rc;
 
 use hypernode_core::types::clock::{Round, Slot};
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::sign::ProtectionState;
 
@@ -182,7 +182,8 @@ pub fn relay(seed: &str, kind: NetworkKind, nodes: usize, rounds: u64) -> Relay 
     }
     world.run_until(world.round_start_time(rounds));
     let total = Traffic::sum(&world.traffic);
-    let gossip = [Message::Have(vec![]), Message::Want(vec![]), Message::Messages(vec![])];
+    let gossip =
+        [PeerMessage::Have(vec![]), PeerMessage::Want(vec![]), PeerMessage::Messages(vec![])];
     let gossip_counts = gossip.iter().filter_map(|message| total.received.get(&message.kind()));
     let message_bytes = gossip_counts.map(|count| count.bytes).sum();
     Relay {

@@ -6,7 +6,7 @@
 
 use hypernode_core::contract::event::{Input, Output, PeerId};
 use hypernode_core::types::clock::Now;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 
 use super::disk::Disk;
 use super::network::Net;
@@ -17,11 +17,11 @@ use super::participants::Participants;
 pub(crate) trait Script {
     /// Whether to keep a message from the node. For example, a node that saw a signature made by
     /// its script would conclude that its key is in use elsewhere.
-    fn hides(&mut self, _from: PeerId, _message: &Message, _context: &ScriptContext) -> bool {
+    fn hides(&mut self, _from: PeerId, _message: &PeerMessage, _context: &ScriptContext) -> bool {
         false
     }
 
-    /// Changes the node's effects into those that the host carries out.
+    /// Changes the node's outputs into those that the host carries out.
     fn tamper(&mut self, _: &mut Vec<Output>, _context: &ScriptContext) {}
 }
 
@@ -42,7 +42,7 @@ pub(crate) struct ScriptContext<'a> {
     /// The peers that have proven who they are.
     pub ready: Vec<PeerId>,
     /// The message of this event, and its sender.
-    pub received: Option<(PeerId, &'a Message)>,
+    pub received: Option<(PeerId, &'a PeerMessage)>,
 }
 
 /// What an event observer sees: an event of a host, and what the host is about to do.
@@ -58,7 +58,10 @@ pub(crate) struct ObservedEvent<'a> {
 /// A callback that sees every event of every host.
 pub(crate) type EventObserver = Box<dyn FnMut(&ObservedEvent)>;
 
-/// Drops the effects that send a message for which `is_dropped` holds.
-pub(crate) fn drop_sends(effects: &mut Vec<Output>, mut is_dropped: impl FnMut(&Message) -> bool) {
-    effects.retain(|effect| !matches!(effect, Output::Send { message, .. } if is_dropped(message)));
+/// Drops the outputs that send a message for which `is_dropped` holds.
+pub(crate) fn drop_sends(
+    outputs: &mut Vec<Output>,
+    mut is_dropped: impl FnMut(&PeerMessage) -> bool,
+) {
+    outputs.retain(|output| !matches!(output, Output::Send { message, .. } if is_dropped(message)));
 }

@@ -10,7 +10,7 @@
 
 use std::ops::Range;
 
-use hypernode_core::rules::quorum::is_two_thirds;
+use hypernode_core::rules::quorum::exceeds_two_thirds;
 use hypernode_core::types::clock::Round;
 
 use super::world::World;
@@ -75,7 +75,7 @@ impl World {
                 }
             }
         }
-        is_two_thirds(with, total) && !is_two_thirds(without, total)
+        exceeds_two_thirds(with, total) && !exceeds_two_thirds(without, total)
     }
 }
 

@@ -1,11 +1,11 @@
-//! The trace: every delivered event and every effect, in order, as one hash. The same seed gives
+//! The trace: every delivered event and every output, in order, as one hash. The same seed gives
 //! the same hash.
 //!
 //! What a message says is hashed once, where it is sent; its deliveries name it by number. No name
 //! of a type or field goes into the hash: a change that only renames things leaves all traces as
 //! they were, and this shows that it did.
 
-use hypernode_core::contract::event::{Fault, Input, Output, PeerId};
+use hypernode_core::contract::event::{Blame, Input, Output, PeerId};
 use hypernode_core::contract::tables::Batch;
 use hypernode_core::types::codec;
 use hypernode_core::types::hash::{Hash, Hasher};
@@ -50,10 +50,10 @@ impl Trace {
             Input::Relayed { peer, .. } => (7, peer.0),
             Input::Disconnected { peer, fault } => {
                 let fault = match fault {
-                    Fault::None => 0,
-                    Fault::Malformed => 1,
-                    Fault::Stuck => 2,
-                    Fault::Damaged => 3,
+                    Blame::None => 0,
+                    Blame::Malformed => 1,
+                    Blame::Stuck => 2,
+                    Blame::Damaged => 3,
                 };
                 (4, peer.0 << 2 | fault)
             }
@@ -155,7 +155,7 @@ impl Trace {
         self.push_bytes(what.as_bytes());
     }
 
-    /// The hash of all events and effects so far.
+    /// The hash of all events and outputs so far.
     pub(crate) fn finish(&self) -> Hash {
         let mut hasher = self.hasher.clone();
         hasher.update(&self.buffer);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::message::compact::CompactMessage;
 
 use super::network::Frame;
@@ -35,9 +35,9 @@ fn count_frame(counts: &mut BTreeMap<u8, FrameTotals>, frame: &Frame) {
 }
 
 /// The number of votes in a frame, packed or not.
-pub(crate) fn count_votes(message: &Message) -> u64 {
+pub(crate) fn count_votes(message: &PeerMessage) -> u64 {
     let count = match message {
-        Message::Compact(CompactMessage::Votes(votes)) => {
+        PeerMessage::Compact(CompactMessage::Votes(votes)) => {
             votes.groups.iter().map(|group| group.signatures.len()).sum()
         }
         _ => message.votes().len(),
@@ -84,9 +84,9 @@ impl Traffic {
         count_frame(&mut self.received, frame);
         self.votes_received += count_votes(&frame.message);
         let message = &*frame.message;
-        if let Message::Messages(list) = message {
+        if let PeerMessage::Messages(list) = message {
             self.bodies_received += list.len() as u64;
-        } else if let Message::Bodies { bodies, .. } = message {
+        } else if let PeerMessage::Bodies { bodies, .. } = message {
             self.bodies_received += bodies.iter().map(|body| body.len() as u64).sum::<u64>();
         }
     }

@@ -1,7 +1,7 @@
 //! The world: virtual time, the hosts in it, and the driver of each, which does what the shell does
 //! for a real node.
 //!
-//! One event goes in, its effects happen in order, then comes the next event. Times are virtual
+//! One event goes in, its outputs happen in order, then comes the next event. Times are virtual
 //! milliseconds from the start of the world.
 
 mod controls;
@@ -21,8 +21,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::rc::Rc;
 
-use hypernode_core::contract::discovery::{DialFailure, Discovery};
-use hypernode_core::contract::event::{Answer, Fault as PeerFault, Input, PeerId, RequestId};
+use hypernode_core::contract::discovery::{DialError, Discovery};
+use hypernode_core::contract::event::{Answer, Blame, Input, PeerId, RequestId};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::status::Status;
 use hypernode_core::report::facts::Facts;
@@ -70,13 +70,13 @@ pub(crate) enum Task {
     /// A ticket arrives at a relay.
     ShowTicket { relay: usize, ticket: Ticket, holder: TicketHolder },
     /// A node learns that its dial has failed.
-    DialFailed { process: Process, endpoint: Endpoint, why: DialFailure },
+    DialFailed { process: Process, endpoint: Endpoint, why: DialError },
     /// The name server answers.
     Resolved { host: usize, name: HostName },
     /// A frame reaches one end of a connection.
     Arrive { peer: PeerId, frame: Frame },
     /// One end of a connection learns that it is closed.
-    ConnectionLost { peer: PeerId, fault: PeerFault },
+    ConnectionLost { peer: PeerId, fault: Blame },
     /// A connection times out if it is still cut.
     TimeOut { peer: PeerId },
     /// The fault with this index in the plan begins.

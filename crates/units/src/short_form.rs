@@ -41,9 +41,9 @@ pub enum Purpose {
 
 /// A short form does not say clearly enough what is meant. The text lists the candidates.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Ambiguous(pub String);
+pub struct AmbiguousPrefixError(pub String);
 
-impl Ambiguous {
+impl AmbiguousPrefixError {
     /// The code of the error, in commands and in the API.
     pub const CODE: &str = "ambiguous";
     /// What to do about it.
@@ -80,7 +80,7 @@ impl ShortForm {
     }
 
     /// Fails if more than one candidate has been found for this short form.
-    pub fn require_unique(&self, found: &BTreeSet<String>) -> Result<(), Ambiguous> {
+    pub fn require_unique(&self, found: &BTreeSet<String>) -> Result<(), AmbiguousPrefixError> {
         if found.len() < 2 {
             return Ok(());
         }
@@ -89,7 +89,7 @@ impl ShortForm {
             0 => String::new(),
             count => format!(" or {count} more"),
         };
-        Err(Ambiguous(format!("{self} could be {}{more}", listed.join(" or "))))
+        Err(AmbiguousPrefixError(format!("{self} could be {}{more}", listed.join(" or "))))
     }
 
     fn bytes(&self) -> impl Iterator<Item = u8> {
@@ -134,7 +134,7 @@ pub fn expand_address(
     who: &str,
     members: &mut dyn Iterator<Item = (Option<Name>, String)>,
     purpose: Purpose,
-) -> Result<String, Ambiguous> {
+) -> Result<String, AmbiguousPrefixError> {
     let Some(short) = ShortForm::parse(who) else { return Ok(who.to_owned()) };
     let mut found = BTreeSet::new();
     for (name, address) in members {
@@ -148,7 +148,9 @@ pub fn expand_address(
     short.require_unique(&found)?;
     match found.pop_first() {
         Some(address) if purpose == Purpose::Vote && short.bytes().count() < PRINTED_CHARS => {
-            Err(Ambiguous(format!("{short} could be {address}, but is too short for a vote")))
+            Err(AmbiguousPrefixError(format!(
+                "{short} could be {address}, but is too short for a vote"
+            )))
         }
         address => Ok(address.unwrap_or_else(|| who.to_owned())),
     }

@@ -9,7 +9,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hypernode_kv::{LeaseAction, LeaseTimers, Reader};
+use hypernode_kv::{LeaseAction, LeaseTimers, QueryEngine};
 use hypernode_runner::http::within;
 use hypernode_runner::{Error, Space};
 use smol::future::FutureExt;
@@ -30,7 +30,7 @@ pub(crate) struct Clock(Instant);
 
 struct LeaseExpirer<'a> {
     space: &'a Space,
-    reader: Arc<Reader>,
+    reader: Arc<QueryEngine>,
     clock: Clock,
 }
 
@@ -45,12 +45,12 @@ impl Clock {
     }
 }
 
-pub(crate) fn new_query_reader() -> Arc<Reader> {
-    Arc::new(Reader::new(LeaseTimers::new(getrandom::u64().unwrap_or_default())))
+pub(crate) fn new_query_reader() -> Arc<QueryEngine> {
+    Arc::new(QueryEngine::new(LeaseTimers::new(getrandom::u64().unwrap_or_default())))
 }
 
 /// Expires leases for ever. The caller may choose `T`, since this never returns.
-pub(crate) async fn run<T>(space: &Space, reader: Arc<Reader>, clock: Clock) -> T {
+pub(crate) async fn run<T>(space: &Space, reader: Arc<QueryEngine>, clock: Clock) -> T {
     let expirer = LeaseExpirer { space, reader, clock };
     let writes = LocalExecutor::new();
     let expire = async {

@@ -14,7 +14,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use hypernode_kv::messages::{Command, Found, Query};
-use hypernode_kv::{ANSWER_BYTES_MAX, AnswerLimit, Code, Reader, Refusal, Retention};
+use hypernode_kv::{ANSWER_BYTES_MAX, AnswerLimit, Code, QueryEngine, Refusal, Retention};
 use hypernode_runner::ranges::{CallGroup, Epoch, GroupResult, Signature};
 use hypernode_runner::{Error, Quorum, Space};
 use smol::future::FutureExt;
@@ -35,7 +35,7 @@ const LARGE_WRITES_IN_FLIGHT_MAX: usize = 8;
 /// A key space of [`hypernode_kv::Store`] on this member.
 pub struct LocalStore {
     space: Space,
-    reader: Arc<Reader>,
+    reader: Arc<QueryEngine>,
     clock: Clock,
     retention: Retention,
     medium_answers: MemoryPool,

@@ -46,7 +46,7 @@ use answers::{PendingAnswer, SHORT_ANSWER_BYTES};
 use empty_blocks::{Demand, NewestBlock};
 use filters::Filters;
 use params::{BlockName, Param, Params};
-use reader::{Freshness, Reader};
+use reader::{ChainView, Freshness};
 use render::hex;
 use sending::PendingNonces;
 use subscriptions::Subscribers;
@@ -293,7 +293,7 @@ impl RpcServer {
     async fn read_with_quorum_if_needed<T: Send + 'static>(
         &self,
         batch: &BatchContext<'_>,
-        read: impl Fn(&Reader<'_, '_>) -> Result<T, RpcError> + Send + Sync + 'static,
+        read: impl Fn(&ChainView<'_, '_>) -> Result<T, RpcError> + Send + Sync + 'static,
     ) -> Result<T, RpcError> {
         let read = Arc::new(read);
         let attempt = async |freshness| {
@@ -326,11 +326,11 @@ impl RpcServer {
     async fn read<T: Send + 'static>(
         &self,
         freshness: Freshness,
-        read: impl Fn(&Reader<'_, '_>) -> Result<T, RpcError> + Send + 'static,
+        read: impl Fn(&ChainView<'_, '_>) -> Result<T, RpcError> + Send + 'static,
     ) -> Result<T, RpcError> {
         let chain = self.chain.clone();
         let result = self.space.read(move |state: &mut State<'_>| {
-            Ok(read(&Reader { state, history: &chain.history(), freshness }))
+            Ok(read(&ChainView { state, history: &chain.history(), freshness }))
         });
         within(REQUEST_TIMEOUT, result).await?
     }

@@ -26,7 +26,7 @@ pub use answer::{ANSWER_BYTES_MAX, AnswerLimit, may_return_many_keys};
 pub use check::{check, check_put, is_read_only};
 pub use hypernode_http::json::Json;
 pub use lease::next_expiries;
-pub use query::{Reader, query};
+pub use query::{QueryEngine, query};
 pub use refusal::{Code, Refusal};
 pub use retention::{CompactionSchedule, Retention};
 pub use rows::STORE_QUOTA_BYTES;

@@ -19,23 +19,23 @@ const HISTORY_BYTES_PER_QUERY_MAX: usize = 8 * 1024 * 1024;
 
 /// Answers queries with the server's cached counts and lease timers. Threads can share it.
 #[derive(Default)]
-pub struct Reader {
+pub struct QueryEngine {
     counts: Mutex<KeyCountCache>,
     lease_timers: Mutex<LeaseTimers>,
 }
 
 /// Answers a query. Returns `None` if it has watches and all of them are up to date.
 ///
-/// The time left of a lease is estimated from the wall clock, `now_ms`. A [`Reader`] uses timers.
+/// The time left of a lease is estimated from the wall clock, `now_ms`. A [`QueryEngine`] uses timers.
 pub fn query(state: &mut State<'_>, query: &Query, now_ms: u64) -> Result<Option<Found>, Fault> {
     answer(state, query, AnswerLimit::new(ANSWER_BYTES_MAX), None, |_, lease| {
         lease.expires_ms.saturating_sub(now_ms)
     })
 }
 
-impl Reader {
-    pub fn new(timers: LeaseTimers) -> Reader {
-        Reader { counts: Mutex::default(), lease_timers: Mutex::new(timers) }
+impl QueryEngine {
+    pub fn new(timers: LeaseTimers) -> QueryEngine {
+        QueryEngine { counts: Mutex::default(), lease_timers: Mutex::new(timers) }
     }
 
     /// Like [`query`], with `now` on the timers' clock. Refuses answers above `bytes_max` of
@@ -50,7 +50,7 @@ impl Reader {
         self.query_within(state, query, now, AnswerLimit::new(bytes_max))
     }
 
-    /// Like [`Reader::query`], with any limit.
+    /// Like [`QueryEngine::query`], with any limit.
     pub fn query_within(
         &self,
         state: &mut State<'_>,

@@ -12,7 +12,7 @@ use hypernode_kv::messages::{
     Command, DeleteRangeRequest, Found, LeaseGrantRequest, PutRequest, Query, RangeRequest,
     RangeResponse, RequestOp, SortOrder, SortTarget, TxnRequest, TxnResponse, WatchCreateRequest,
 };
-use hypernode_kv::{ANSWER_BYTES_MAX, LeaseAction, LeaseTimers, Reader, Refusal, Store};
+use hypernode_kv::{ANSWER_BYTES_MAX, LeaseAction, LeaseTimers, QueryEngine, Refusal, Store};
 use hypernode_runner::ranges::{self, CallGroup, GatewaySigningKey, GroupResult};
 use hypernode_runner::simulation::{Entry, Replica, Reply, record_text};
 use hypernode_runner::{Call, ChainStreamItem, Error, Fault, News, Program, Sealed, State};
@@ -24,7 +24,7 @@ const READ_FUEL: u64 = 20_000_000;
 /// One store, with a block for each record.
 struct Member<P> {
     replica: Replica<P>,
-    reader: Reader,
+    reader: QueryEngine,
     height: u64,
     time_ms: u64,
     _directory: tempfile::TempDir,
@@ -36,7 +36,7 @@ impl<P: Program> Member<P> {
         let replica = Replica::open(directory.path(), program, 8_192, u64::MAX).unwrap();
         Member {
             replica,
-            reader: Reader::default(),
+            reader: QueryEngine::default(),
             height: 0,
             time_ms: 1_000_000,
             _directory: directory,

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use hypernode_core::contract::event::PeerId;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::Now;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_monitors::definition::MonitorId;
 use hypernode_node::http::api::app::{App, AppContext, MonitorKeeper};
 use hypernode_node::http::api::metrics::MetricsWriter;
@@ -80,8 +80,8 @@ impl App for MonitorsApp {
     }
 
     /// Passes a frame to the machine, if it is from a member that is still connected.
-    fn on_message(&self, node: &Node, now: Now, peer: PeerId, message: &Message) {
-        let Message::Monitor(frame) = message else { return };
+    fn on_message(&self, node: &Node, now: Now, peer: PeerId, message: &PeerMessage) {
+        let PeerMessage::Monitor(frame) = message else { return };
         let sender = node.connected_members().find(|(id, _)| *id == peer);
         if let (Some(sender), Ok(mut host)) = (sender, self.host()) {
             host.machine.on_frame(now.wall, sender, frame);

@@ -6,15 +6,15 @@ use std::path::Path;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::{ALL, GlobalOptions};
-use hypernode_base::input::api::{self, ApiClient};
-use hypernode_base::input::config::Layers;
-use hypernode_base::input::file;
-use hypernode_base::side_command::{Pluggable, Syntax};
-use hypernode_base::text::advice::{NO_HTTP_PORT_ADVICE, START_WATCH_COMMAND};
-use hypernode_base::text::output::{Output, print_stderr, shell_quote};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::{ALL, GlobalOptions};
+use hypernode_cli_support::input::api::{self, ApiClient};
+use hypernode_cli_support::input::config::Layers;
+use hypernode_cli_support::input::file;
+use hypernode_cli_support::side_command::{Pluggable, Syntax};
+use hypernode_cli_support::text::advice::{NO_HTTP_PORT_ADVICE, START_WATCH_COMMAND};
+use hypernode_cli_support::text::output::{Output, print_stderr, shell_quote};
 use hypernode_monitors::definition::Check;
 use hypernode_monitors::document::{
     ImportOutcome, MonitorDocument, MonitorFileDocument, MonitorImportDocument, MonitorsDocument,
@@ -22,7 +22,7 @@ use hypernode_monitors::document::{
 use hypernode_monitors::request::{
     MonitorAction, MonitorImportRequest, MonitorRequest, port_only_note,
 };
-use hypernode_node::documents::TokensDocument;
+use hypernode_node::api_types::TokensDocument;
 use hypernode_node::host::clock::{SystemClock, sleep};
 use hypernode_services::setup::port_url;
 
@@ -101,7 +101,7 @@ fn list(
     api: &ApiClient,
     list: &ListMonitors,
     out: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     refuse_two_formats(global, list.csv)?;
     let path = format!("/v1/monitors{}", member_query(list.member.as_deref()));
     let text = retry_while_starting(|| api.fetch_text(&path))?;
@@ -138,7 +138,7 @@ fn show(
     api: &ApiClient,
     show: &ShowMonitor,
     out: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     refuse_two_formats(global, show.csv)?;
     let path = monitor_path(&show.name) + &member_query(show.member.as_deref());
     let text = retry_while_starting(|| api.fetch_text(&path))?;
@@ -175,7 +175,7 @@ fn send(
     api: &ApiClient,
     request: &MonitorRequest,
     out: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     // A new target can cost a monitor its headers. To warn of that, we must look before the change.
     let may_drop_headers = request.action == MonitorAction::Change && request.target.is_some();
     let had_headers = may_drop_headers
@@ -237,7 +237,7 @@ fn export(
     api: &ApiClient,
     export: &ExportMonitors,
     out: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let path = format!("{FILE_PATH}?secrets={}", u8::from(export.secrets));
     let answer = retry_while_starting(|| api.fetch_text(&path))?;
     let MonitorFileDocument { text } = api::parse(&answer)?;
@@ -254,7 +254,7 @@ fn import(
     api: &ApiClient,
     import: &ImportMonitors,
     out: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let text = match &import.file {
         None => file::read_stdin(FILE_BYTES_MAX)?,
         Some(path) => file::read(path, FILE_BYTES_MAX, FILE_NOUN)?,
@@ -279,7 +279,7 @@ fn finish_postponed(
     api: &ApiClient,
     request: &MonitorImportRequest,
     done: &mut MonitorImportDocument,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let mut announced = 0;
     loop {
         let all = done.monitors.iter_mut();
@@ -314,7 +314,7 @@ fn print_job_call(
     api: &ApiClient,
     monitor: &MonitorDocument,
     out: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let Some(path) = &monitor.ping_path else {
         if monitor.own && monitor.definition.is_job() {
             print_stderr(
@@ -337,7 +337,7 @@ fn print_job_call(
 fn curl_address(
     global: &GlobalOptions,
     api: &ApiClient,
-) -> Result<(String, Option<&'static str>), Failure> {
+) -> Result<(String, Option<&'static str>), CommandError> {
     let url = global.api.as_deref().and_then(Path::to_str).filter(|api| api.contains("://"));
     if let Some(url) = url {
         return Ok((format!("http://{}", api::parse_remote("--api", url, None)?.host), None));
@@ -357,9 +357,9 @@ fn curl_address(
     Ok((format!("--unix-socket {socket} http://node"), Some(note)))
 }
 
-fn refuse_two_formats(global: &GlobalOptions, csv: bool) -> Result<(), Failure> {
+fn refuse_two_formats(global: &GlobalOptions, csv: bool) -> Result<(), CommandError> {
     if csv && global.json {
-        return Err(Failure::usage("--csv and --json exclude each other"));
+        return Err(CommandError::usage("--csv and --json exclude each other"));
     }
     Ok(())
 }
@@ -371,7 +371,7 @@ pub fn summarise_own(api: &ApiClient) -> Option<(String, bool)> {
 }
 
 /// Takes the JSON of a monitor, and returns it anew once the first results are in.
-fn wait_for_results(api: &ApiClient, mut text: String) -> Result<String, Failure> {
+fn wait_for_results(api: &ApiClient, mut text: String) -> Result<String, CommandError> {
     for _ in 0..RESULT_POLLS_MAX {
         let monitor: MonitorDocument = api::parse(&text)?;
         if !monitor.is_checking {
@@ -385,7 +385,9 @@ fn wait_for_results(api: &ApiClient, mut text: String) -> Result<String, Failure
     Ok(text)
 }
 
-fn retry_while_starting(ask: impl Fn() -> Result<String, Failure>) -> Result<String, Failure> {
+fn retry_while_starting(
+    ask: impl Fn() -> Result<String, CommandError>,
+) -> Result<String, CommandError> {
     for polls in 0..START_POLLS_MAX {
         match ask() {
             Err(failure) if failure.has_code("unavailable") || failure.has_code("not_ready") => {

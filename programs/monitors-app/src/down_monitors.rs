@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use hypernode_base::input::api::ApiClient;
+use hypernode_cli_support::input::api::ApiClient;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_monitors::document::{MonitorDocument, MonitorState, MonitorsDocument};
-use hypernode_services::alerts::message::{Event, Message};
+use hypernode_services::alerts::message::{Event, OwnerMessage};
 use hypernode_units::date;
 
 /// The names of the owner's monitors that were reported as down.
@@ -14,7 +14,7 @@ pub(super) struct DownMonitors(BTreeSet<String>);
 
 impl DownMonitors {
     /// Asks the node, and returns a message for each change.
-    pub(super) fn poll(&mut self, api: &ApiClient, now: u64) -> Vec<Message> {
+    pub(super) fn poll(&mut self, api: &ApiClient, now: u64) -> Vec<OwnerMessage> {
         let Ok(MonitorsDocument { mut monitors, .. }) = api.fetch_json("/v1/monitors?history=0")
         else {
             return Vec::new();
@@ -24,7 +24,7 @@ impl DownMonitors {
         monitors.into_iter().filter_map(|monitor| self.note_change(monitor, now)).collect()
     }
 
-    fn note_change(&mut self, monitor: MonitorDocument, now: u64) -> Option<Message> {
+    fn note_change(&mut self, monitor: MonitorDocument, now: u64) -> Option<OwnerMessage> {
         let MonitorDocument { summary, target, reason, .. } = monitor;
         let name = summary.name;
         let (event, at, text) = match summary.state {
@@ -40,6 +40,6 @@ impl DownMonitors {
             }
             _ => return None,
         };
-        Some(Message { event, member: Some(summary.member), at, text })
+        Some(OwnerMessage { event, member: Some(summary.member), at, text })
     }
 }

@@ -9,7 +9,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
 use hypernode_monitors::definition::Check;
-use hypernode_monitors::probe::{Obstacle, Outcome, Probe, Problem, Scope};
+use hypernode_monitors::probe::{Outcome, Probe, ProbeError, Scope, TargetError};
 use hypernode_node::outbound::guard::{self, Allowed, HostError};
 use hypernode_node::outbound::{instant, race};
 use rustix::io::Errno;
@@ -63,7 +63,7 @@ async fn try_probe(probe: &Probe) -> StepResult<Outcome> {
             let expect = expect.as_deref();
             dns::DnsCheck { name, record, expect, scope, deadline }.run(server.as_ref()).await?
         }
-        Check::Job { .. } => return Err(Outcome::Unable(Obstacle::System)),
+        Check::Job { .. } => return Err(Outcome::Unable(ProbeError::System)),
     };
     Ok(Outcome::Up { time_ms: milliseconds(time), certificate_ends: None })
 }
@@ -80,21 +80,21 @@ async fn resolve(
         if found.is_ok() {
             mdns::mark_resolved(host);
         } else if !mdns::can_resolve(host) {
-            return Err(Outcome::Unable(Obstacle::System));
+            return Err(Outcome::Unable(ProbeError::System));
         }
     }
     let mut found = found.map_err(host_outcome)?;
-    let lack = if found[0].is_ipv6() { Obstacle::NoIpv6 } else { Obstacle::NoIpv4 };
+    let lack = if found[0].is_ipv6() { ProbeError::NoIpv6 } else { ProbeError::NoIpv4 };
     found.retain(|address| guard::has_route(*address));
     if found.is_empty() { Err(Outcome::Unable(lack)) } else { Ok(found) }
 }
 
 fn host_outcome(error: HostError) -> Outcome {
     match error {
-        HostError::UnknownName => Outcome::Down(Problem::UnknownName),
-        HostError::Private => Outcome::Down(Problem::PrivateAddress),
-        HostError::InOwnHome => Outcome::Unable(Obstacle::InOwnHome),
-        HostError::UnknownHome => Outcome::Unable(Obstacle::System),
+        HostError::UnknownName => Outcome::Down(TargetError::UnknownName),
+        HostError::Private => Outcome::Down(TargetError::PrivateAddress),
+        HostError::InOwnHome => Outcome::Unable(ProbeError::InOwnHome),
+        HostError::UnknownHome => Outcome::Unable(ProbeError::System),
     }
 }
 
@@ -112,7 +112,7 @@ async fn first_success<T, F: Future<Output = StepResult<T>>>(
     attempt: impl Fn(SocketAddr) -> F,
 ) -> StepResult<T> {
     let found = race::first_success(addresses, deadline, attempt).await;
-    found.map_err(|failure| failure.unwrap_or(Outcome::Down(Problem::Timeout)))
+    found.map_err(|failure| failure.unwrap_or(Outcome::Down(TargetError::Timeout)))
 }
 
 /// The time after which an unanswered datagram is sent again. It allows at least four tries.
@@ -124,20 +124,22 @@ fn resend_interval(deadline: Instant) -> Duration {
 /// What the error of a socket says about the target.
 fn socket_outcome(error: io::Error) -> Outcome {
     if error.kind() == ErrorKind::UnexpectedEof {
-        return Outcome::Down(Problem::Reset);
+        return Outcome::Down(TargetError::Reset);
     }
     match Errno::from_io_error(&error) {
-        Some(Errno::CONNREFUSED) => Outcome::Down(Problem::Refused),
-        Some(Errno::CONNRESET | Errno::CONNABORTED | Errno::PIPE) => Outcome::Down(Problem::Reset),
-        Some(Errno::TIMEDOUT) => Outcome::Down(Problem::Timeout),
+        Some(Errno::CONNREFUSED) => Outcome::Down(TargetError::Refused),
+        Some(Errno::CONNRESET | Errno::CONNABORTED | Errno::PIPE) => {
+            Outcome::Down(TargetError::Reset)
+        }
+        Some(Errno::TIMEDOUT) => Outcome::Down(TargetError::Timeout),
         Some(Errno::MFILE | Errno::NFILE | Errno::NOMEM | Errno::NOBUFS) => own_fault(error),
-        _ => Outcome::Down(Problem::Unreachable),
+        _ => Outcome::Down(TargetError::Unreachable),
     }
 }
 
 /// The outcome for an error of this machine, which says nothing about the target.
 fn own_fault<E>(_error: E) -> Outcome {
-    Outcome::Unable(Obstacle::System)
+    Outcome::Unable(ProbeError::System)
 }
 
 /// Rounds up, so that no answer seems to have taken no time.

@@ -10,17 +10,17 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::api::{self, ApiClient};
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::api::{self, ApiClient};
 use hypernode_core::types::watch::Delivery;
 use hypernode_http::signal::WakeSignal;
 use hypernode_monitors::definition::Check;
 use hypernode_monitors::probe::{
-    Alert, AlertEvent, Obstacle, Outcome, Probe, RUNNING_PROBES_MAX, Work, WorkRequest,
+    Alert, AlertEvent, Outcome, Probe, ProbeError, RUNNING_PROBES_MAX, Work, WorkRequest,
 };
 use hypernode_node::outbound::{instant, until};
-use hypernode_services::alerts::message::{Envelope, Event, Message, Source};
+use hypernode_services::alerts::message::{Envelope, Event, OwnerMessage, Source};
 use hypernode_services::alerts::queue::QUEUED_MAX;
 use hypernode_services::watch::side_alerts::{SideAlerts, WorkerChannels};
 use smol::channel::{self, Receiver, Sender};
@@ -64,7 +64,7 @@ pub fn side_alerts() -> SideAlerts {
 
 /// Starts the worker, which runs until the process ends.
 #[allow(clippy::disallowed_methods, reason = "the main thread can block")]
-fn start(api: ApiClient, is_fallback: bool) -> Result<WorkerChannels, Failure> {
+fn start(api: ApiClient, is_fallback: bool) -> Result<WorkerChannels, CommandError> {
     let (new_alerts, alerts) = channel::bounded(QUEUED_MAX);
     let (deliveries, new_deliveries) = channel::bounded(UNREPORTED_MAX);
     let worker = MonitorWorker {
@@ -84,7 +84,7 @@ fn start(api: ApiClient, is_fallback: bool) -> Result<WorkerChannels, Failure> {
         smol::block_on(tasks.run(future::or(worker.fetch_work(), worker.run_probes(&tasks))));
     });
     started.map(|_| WorkerChannels { alerts, deliveries }).map_err(|error| {
-        Failure::new(Exit::Failed, "no_thread", "probes cannot be started").with_cause(&error)
+        CommandError::new(Exit::Failed, "no_thread", "probes cannot be started").with_cause(&error)
     })
 }
 
@@ -112,7 +112,7 @@ impl MonitorWorker {
         let [with_curl, others] = &self.queues;
         let queue = if matches!(probe.check, Check::Http { .. }) { with_curl } else { others };
         if let Some(dropped) = queue.borrow_mut().push(probe) {
-            self.add_result(&self.outcomes, (dropped.ticket, Outcome::Unable(Obstacle::System)));
+            self.add_result(&self.outcomes, (dropped.ticket, Outcome::Unable(ProbeError::System)));
         }
         self.queues_changed.raise();
     }
@@ -182,7 +182,7 @@ impl MonitorWorker {
     }
 
     #[allow(clippy::disallowed_methods, reason = "the client of the API blocks")]
-    async fn post(&self, request: WorkRequest) -> Result<Work, Failure> {
+    async fn post(&self, request: WorkRequest) -> Result<Work, CommandError> {
         let request = WorkRequest { is_fallback: self.is_fallback, ..request };
         let client = Arc::clone(&self.api);
         api::parse(&smol::unblock(move || client.post("/v1/probes", &request)).await?)
@@ -197,7 +197,7 @@ fn to_envelope(alert: Alert) -> Envelope {
         AlertEvent::Certificate => Event::Certificate,
     };
     let recipient = (!own).then(|| member.clone());
-    let message = Message { event, member: Some(member), at: at.0 / 1000, text };
+    let message = OwnerMessage { event, member: Some(member), at: at.0 / 1000, text };
     Envelope { message, subject, recipient, contact, source: Source::Monitors(ticket) }
 }
 

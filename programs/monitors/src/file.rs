@@ -12,7 +12,7 @@
 
 pub use export::export_monitors;
 pub use import::{Change, ImportPlan, OwnMonitor, plan_import};
-pub use section::{LineError, Section, read_sections};
+pub use section::{MonitorFileError, Section, read_sections};
 
 mod export;
 mod import;

@@ -11,7 +11,7 @@ use hypernode_core::contract::event::PeerId;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::PublicKey;
 
-use crate::own_line::Line;
+use crate::own_line::OwnLine;
 use crate::surroundings::Surroundings;
 use crate::wire::{self, FrameItem, Offer};
 
@@ -36,7 +36,7 @@ pub(crate) struct Homes {
     pub own_key: PublicKey,
     /// Each owner's helpers. They are saved, since they matter most when the owner is away.
     pub helpers: BTreeMap<PublicKey, Vec<PublicKey>>,
-    pub line: Line,
+    pub line: OwnLine,
     /// The newest failure that has waited for a test of our line in the last step.
     pub doubt_at: Option<Timestamp>,
     /// Our sums of uptime may have gaps from this time on.
@@ -96,7 +96,7 @@ impl Homes {
         Homes {
             own_key,
             helpers: BTreeMap::new(),
-            line: Line::untested(now),
+            line: OwnLine::untested(now),
             doubt_at: None,
             complete_until: Timestamp(0),
             member_count: 0,

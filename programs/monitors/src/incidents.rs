@@ -12,7 +12,7 @@ use hypernode_core::types::record::CONTENT_MAX;
 
 use crate::definition::MonitorId;
 use crate::document::IncidentDocument;
-use crate::probe::Problem;
+use crate::probe::TargetError;
 use crate::record::{IncidentReport, MonitorRecord};
 use crate::surroundings::MemberNames;
 
@@ -41,7 +41,7 @@ pub(crate) struct IncidentLog {
 struct IncidentAccount {
     from: Timestamp,
     to: Option<Timestamp>,
-    problem: Problem,
+    problem: TargetError,
     durability: Durability,
 }
 

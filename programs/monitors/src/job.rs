@@ -11,7 +11,7 @@ use crate::clock_step::{distance_ms, shift};
 use crate::definition::Definition;
 use crate::job_proof::JobProof;
 use crate::job_reports::JobReports;
-use crate::probe::Problem;
+use crate::probe::TargetError;
 
 /// All that this board knows about a job.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,7 +68,7 @@ impl Job {
         &self,
         definition: &Definition,
         calendar: &Calendar,
-    ) -> (Timestamp, Problem) {
+    ) -> (Timestamp, TargetError) {
         let reports = match self.reports.failure {
             Some(_) => self.reports(),
             None => self.reports.shifted(self.clock_shift_ms),

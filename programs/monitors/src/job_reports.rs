@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::calendar::Calendar;
 use crate::clock_step::shift;
 use crate::definition::Definition;
-use crate::probe::Problem;
+use crate::probe::TargetError;
 
 /// How long the boards may take to agree that a run has not finished.
 const VERDICT_MS_MAX: u64 = 60_000;
@@ -36,7 +36,7 @@ pub(crate) struct JobReports {
     started_at: Option<Timestamp>,
     pub ended_at: Option<Timestamp>,
     /// What was wrong at `ended_at`, if anything.
-    pub failure: Option<Problem>,
+    pub failure: Option<TargetError>,
 }
 
 impl JobSignal {
@@ -72,7 +72,7 @@ impl JobReports {
             }
             JobSignal::Failed(code) => {
                 self.ended_at = at;
-                self.failure = Some(Problem::JobFailed(code));
+                self.failure = Some(TargetError::JobFailed(code));
             }
             JobSignal::Log => {}
         }
@@ -109,7 +109,7 @@ impl JobReports {
         from: Timestamp,
         definition: &Definition,
         calendar: &Calendar,
-    ) -> (Timestamp, Problem) {
+    ) -> (Timestamp, TargetError) {
         let last = self.ended_at.unwrap_or_default();
         let late = calendar.next_run(definition, last.max(from)).plus(definition.timeout_ms());
         let unfinished = self.latest_at().max(from).plus(definition.timeout_ms());
@@ -118,8 +118,8 @@ impl JobReports {
             self.is_running() && (self.latest_at() >= from || from == definition.since);
         match self.failure {
             Some(failure) => (last, failure),
-            None if is_running && unfinished < late => (unfinished, Problem::JobUnfinished),
-            None => (late, Problem::JobLate),
+            None if is_running && unfinished < late => (unfinished, TargetError::JobUnfinished),
+            None => (late, TargetError::JobLate),
         }
     }
 }

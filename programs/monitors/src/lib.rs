@@ -48,7 +48,7 @@ mod wire;
 pub use checkpoint::HISTORY_SAVE_INTERVAL_MS;
 pub use job_reports::JobSignal;
 pub use machine::{MonitorEffects, Monitors};
-pub use own_line::{Line, LineEvidence};
+pub use own_line::{LineEvidence, OwnLine};
 pub use record::{IncidentReport, MonitorRecord};
 pub use saved::{SavedHistory, SavedState};
 pub use surroundings::{MemberNames, Surroundings};

@@ -11,7 +11,7 @@ use crate::homes::Homes;
 use crate::job_proof::JobProof;
 use crate::job_reports::JobReports;
 use crate::tracker::Tracker;
-use crate::verdict::Heard;
+use crate::verdict::LatestObservation;
 use crate::wire::{Claim, FrameItem, MonitorNews};
 
 /// A job that is overdue for this long without a verdict has been given more time by this board.
@@ -25,9 +25,13 @@ impl Tracker {
 
     /// What we tell a member that has connected.
     pub(crate) fn greeting(&self, now: Timestamp, own_key: &PublicKey) -> Vec<FrameItem> {
-        let observed = self.heard.get(own_key).map(|Heard { observation, at, .. }| {
-            self.about(MonitorNews::Observed { observation: *observation, age_ms: now.since(*at) })
-        });
+        let observed =
+            self.heard.get(own_key).map(|LatestObservation { observation, at, .. }| {
+                self.about(MonitorNews::Observed {
+                    observation: *observation,
+                    age_ms: now.since(*at),
+                })
+            });
         observed.into_iter().chain(self.lasting_news(own_key)).collect()
     }
 

@@ -10,7 +10,7 @@ const VERDICT_MS_MAX: u64 = 90_000;
 
 /// What the node knows about this home's line to the internet.
 #[derive(Debug, Clone, Copy)]
-pub struct Line {
+pub struct OwnLine {
     pub is_down: bool,
     /// Whether the node has servers with which it can test the line.
     pub is_testable: bool,
@@ -33,10 +33,10 @@ pub struct LineEvidence {
     pub hosts: Vec<(String, u16)>,
 }
 
-impl Line {
+impl OwnLine {
     /// A line that cannot be tested, and is taken to work.
-    pub fn untested(now: Timestamp) -> Line {
-        Line {
+    pub fn untested(now: Timestamp) -> OwnLine {
+        OwnLine {
             is_down: false,
             is_testable: false,
             are_members_at_home: false,

@@ -8,7 +8,7 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::PublicKey;
 
 use crate::document::MonitorState;
-use crate::probe::Problem;
+use crate::probe::TargetError;
 use crate::tracker::{Patience, Tracker};
 
 /// How long a probed target must be down unless its owner says otherwise. A job has its grace time.
@@ -59,7 +59,7 @@ impl Tracker {
         }
         let Some(incident) = &self.lasting.incident else { return Some(end) };
         // The target was down already while the first probe waited for it.
-        let has_timed_out = matches!(incident.problem, Problem::Timeout | Problem::Stalled);
+        let has_timed_out = matches!(incident.problem, TargetError::Timeout | TargetError::Stalled);
         let waited_ms = if has_timed_out { self.definition.timeout_ms() } else { 0 };
         let end = Timestamp(end.0.saturating_sub(waited_ms));
         // One home can make an incident begin earlier, so the first seconds count from our verdict.

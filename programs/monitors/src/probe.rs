@@ -78,15 +78,15 @@ pub enum Outcome {
         time_ms: u32,
         certificate_ends: Option<Timestamp>,
     },
-    Down(Problem),
+    Down(TargetError),
     /// This board cannot test the target, so it has no say.
-    Unable(Obstacle),
+    Unable(ProbeError),
 }
 
 /// What is wrong with a target. Frames hold the position of a case, so add new ones at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Problem {
+pub enum TargetError {
     Timeout,
     UnknownName,
     PrivateAddress,
@@ -117,10 +117,10 @@ pub enum Problem {
     Stalled,
 }
 
-/// Why a board cannot test a target. Add new cases at the end, as for [`Problem`].
+/// Why a board cannot test a target. Add new cases at the end, as for [`TargetError`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "snake_case")]
-pub enum Obstacle {
+pub enum ProbeError {
     #[error("this home has no IPv6")]
     NoIpv6,
     #[error("this home has no IPv4")]
@@ -163,50 +163,58 @@ pub enum AlertEvent {
     MonitorUp,
 }
 
-impl fmt::Display for Problem {
+impl fmt::Display for TargetError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Problem::Timeout => "it does not answer in time",
-            Problem::UnknownName => "its name cannot be resolved",
-            Problem::PrivateAddress => "it leads to a private address",
-            Problem::Refused => "it refuses the connection",
-            Problem::Unreachable => "its address cannot be reached",
-            Problem::Reset => "it breaks off the connection",
-            Problem::BadAnswer => "its answer is malformed",
-            Problem::Status(status) => return write!(f, "it answers with HTTP status {status}"),
-            Problem::KeywordMissing => "the keyword is missing",
-            Problem::TooManyRedirects => {
+            TargetError::Timeout => "it does not answer in time",
+            TargetError::UnknownName => "its name cannot be resolved",
+            TargetError::PrivateAddress => "it leads to a private address",
+            TargetError::Refused => "it refuses the connection",
+            TargetError::Unreachable => "its address cannot be reached",
+            TargetError::Reset => "it breaks off the connection",
+            TargetError::BadAnswer => "its answer is malformed",
+            TargetError::Status(status) => {
+                return write!(f, "it answers with HTTP status {status}");
+            }
+            TargetError::KeywordMissing => "the keyword is missing",
+            TargetError::TooManyRedirects => {
                 return write!(f, "it redirects too often (more than {REDIRECTS_MAX} times)");
             }
-            Problem::BadRedirect => "it redirects to an invalid address",
-            Problem::CertificateExpired => "its certificate has expired",
-            Problem::CertificateName => "its certificate is for another name",
-            Problem::CertificateUntrusted => {
+            TargetError::BadRedirect => "it redirects to an invalid address",
+            TargetError::CertificateExpired => "its certificate has expired",
+            TargetError::CertificateName => "its certificate is for another name",
+            TargetError::CertificateUntrusted => {
                 "its certificate is not trusted, or comes without its intermediate certificate"
             }
-            Problem::Tls => "the TLS handshake fails",
-            Problem::DnsError(2) => "the name server reports a failure",
-            Problem::DnsError(5) => "the name server refuses the query",
-            Problem::DnsError(code) => return write!(f, "the name server reports error {code}"),
-            Problem::DnsNoRecord => "the name has no record of this type",
-            Problem::DnsOtherAnswer => "the name does not have the expected value",
-            Problem::JobLate => "the job has not reported in time",
-            Problem::JobUnfinished => "the job has started, and has not finished in time",
-            Problem::JobFailed(None) => "the job has reported a failure",
-            Problem::JobFailed(Some(code)) => return write!(f, "the job has exited with {code}"),
-            Problem::KeywordPresent => "it shows the keyword that must be absent",
-            Problem::KeywordNotInPart => {
+            TargetError::Tls => "the TLS handshake fails",
+            TargetError::DnsError(2) => "the name server reports a failure",
+            TargetError::DnsError(5) => "the name server refuses the query",
+            TargetError::DnsError(code) => {
+                return write!(f, "the name server reports error {code}");
+            }
+            TargetError::DnsNoRecord => "the name has no record of this type",
+            TargetError::DnsOtherAnswer => "the name does not have the expected value",
+            TargetError::JobLate => "the job has not reported in time",
+            TargetError::JobUnfinished => "the job has started, and has not finished in time",
+            TargetError::JobFailed(None) => "the job has reported a failure",
+            TargetError::JobFailed(Some(code)) => {
+                return write!(f, "the job has exited with {code}");
+            }
+            TargetError::KeywordPresent => "it shows the keyword that must be absent",
+            TargetError::KeywordNotInPart => {
                 let size = SEARCHED_BYTES_MAX >> 20;
                 return write!(f, "its page is too long: only the first {size} MiB are searched");
             }
-            Problem::NotJson => "its answer is not JSON",
-            Problem::JsonMissing => "its JSON has nothing at the given path",
-            Problem::JsonDiffers => "its JSON does not have the expected value",
-            Problem::JsonTooLarge => {
+            TargetError::NotJson => "its answer is not JSON",
+            TargetError::JsonMissing => "its JSON has nothing at the given path",
+            TargetError::JsonDiffers => "its JSON does not have the expected value",
+            TargetError::JsonTooLarge => {
                 let size = BODY_BYTES_MAX >> 20;
                 return write!(f, "its JSON is too long: only {size} MiB is read");
             }
-            Problem::Stalled => "it begins to answer, but does not finish within the time limit",
+            TargetError::Stalled => {
+                "it begins to answer, but does not finish within the time limit"
+            }
         })
     }
 }

@@ -17,7 +17,7 @@ use hypernode_core::types::key::PublicKey;
 use crate::allowance::{HOST_INTERVAL_MS, HostAllowances};
 use crate::definition::{MonitorId, Secrets};
 use crate::homes::Homes;
-use crate::probe::{Obstacle, Outcome, Probe, RUNNING_PROBES_MAX, Scope};
+use crate::probe::{Outcome, Probe, ProbeError, RUNNING_PROBES_MAX, Scope};
 use crate::surroundings::Surroundings;
 use crate::tracker::Tracker;
 use crate::verdict::Observation;
@@ -184,7 +184,7 @@ impl ProbeSchedule {
             _ => Vec::new(),
         };
         let finished = (has_headers && headers.is_empty())
-            .then_some((Outcome::Unable(Obstacle::HeadersLost), now));
+            .then_some((Outcome::Unable(ProbeError::HeadersLost), now));
         let is_lone_retry = tracker.probers.len() == 1 && tracker.findings.latest(false).is_some();
         self.running
             .insert(tracker.id, RunningProbe { ticket, started_at: now, is_lone_retry, finished });

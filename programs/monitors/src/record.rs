@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::definition::Definition;
-use crate::probe::Problem;
+use crate::probe::TargetError;
 
 /// The version of the settings that this program knows. A record without `runs_from` has version 1.
 const SETTINGS_VERSION: u64 = 2;
@@ -37,7 +37,7 @@ pub struct IncidentReport {
     pub name: String,
     pub from: Timestamp,
     pub to: Option<Timestamp>,
-    pub problem: Problem,
+    pub problem: TargetError,
 }
 
 impl MonitorRecord {

@@ -5,10 +5,10 @@ use std::net::IpAddr;
 
 use hypernode_core::contract::event::PeerId;
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::watch::Entrusted;
+use hypernode_core::types::watch::WatcherAssignment;
 use jiff::tz::TimeZone;
 
-use crate::own_line::Line;
+use crate::own_line::OwnLine;
 
 /// Returns the name of a member, or `None` for a key that is not a member.
 pub type MemberNames<'a> = &'a dyn Fn(&PublicKey) -> Option<String>;
@@ -23,10 +23,10 @@ pub struct Surroundings<'a> {
     /// The setting `probe_for_others`.
     pub probes_for_others: bool,
     /// The owners that this board may write to, its own among them, with their watchers in order.
-    pub recipients: BTreeMap<PublicKey, Entrusted>,
+    pub recipients: BTreeMap<PublicKey, WatcherAssignment>,
     /// The public addresses of this home.
     pub own_ips: Vec<IpAddr>,
-    pub line: Line,
+    pub line: OwnLine,
     pub name_of: MemberNames<'a>,
     /// Returns the time zone of a member's owner, or UTC if this board does not know it.
     pub zone_of: &'a dyn Fn(&PublicKey) -> TimeZone,

@@ -18,7 +18,7 @@ use crate::job_reports::JobReports;
 use crate::probe::Outcome;
 use crate::surroundings::Surroundings;
 use crate::told::Told;
-use crate::verdict::{Findings, Heard, Observation, OpenIncident};
+use crate::verdict::{Findings, LatestObservation, Observation, OpenIncident};
 
 /// How many homes probe a target.
 pub(crate) const PROBERS_MAX: usize = 3;
@@ -48,7 +48,7 @@ pub(crate) struct Tracker {
     /// The homes that probe the target at present. The owner comes first if it is one of them.
     pub probers: Vec<PublicKey>,
     /// The latest observation of the owner and of each helper, however old.
-    pub heard: BTreeMap<PublicKey, Heard>,
+    pub heard: BTreeMap<PublicKey, LatestObservation>,
     /// The part of `heard` that counts. Invariant: all are of `probers`, and none is `Unable`.
     pub findings: Findings,
     /// For each home, the last turn that it has left to the others.
@@ -252,7 +252,7 @@ impl Tracker {
             Outcome::Down(_) => self.uptime.add_result(now, at, None),
             Outcome::Unable(_) => {}
         }
-        self.heard.insert(home, Heard { observation, at, last_up_at });
+        self.heard.insert(home, LatestObservation { observation, at, last_up_at });
     }
 
     /// The state that is written to the card when it changes.

@@ -15,7 +15,7 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::PublicKey;
 use serde::{Deserialize, Serialize};
 
-use crate::probe::{Outcome, Problem};
+use crate::probe::{Outcome, TargetError};
 
 /// Two failures can agree if they lie no further apart than the probe's time limit and this.
 const AGREEMENT_SLACK_MS: u64 = 10_000;
@@ -35,7 +35,7 @@ pub(crate) struct Observation {
 
 /// A home's latest observation, with times by our own clock.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Heard {
+pub(crate) struct LatestObservation {
     pub observation: Observation,
     pub at: Timestamp,
     /// When we last heard from that home that the target works.
@@ -46,24 +46,24 @@ pub(crate) struct Heard {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct OpenIncident {
     pub since: Timestamp,
-    pub problem: Problem,
+    pub problem: TargetError,
     pub seen_from: Vec<PublicKey>,
 }
 
 /// The current observations of the homes that probe one target.
 #[derive(Debug, Default)]
-pub(crate) struct Findings(pub BTreeMap<PublicKey, Heard>);
+pub(crate) struct Findings(pub BTreeMap<PublicKey, LatestObservation>);
 
-impl Heard {
+impl LatestObservation {
     pub(crate) fn is_up(&self) -> bool {
         matches!(self.observation.outcome, Outcome::Up { .. })
     }
 
-    pub(crate) fn problem(&self) -> Option<Problem> {
+    pub(crate) fn problem(&self) -> Option<TargetError> {
         if let Outcome::Down(problem) = self.observation.outcome { Some(problem) } else { None }
     }
 
-    fn agrees_with(&self, other: &Heard, timeout_ms: u64) -> bool {
+    fn agrees_with(&self, other: &LatestObservation, timeout_ms: u64) -> bool {
         let is_close = self.at.0.abs_diff(other.at.0) <= timeout_ms + AGREEMENT_SLACK_MS;
         let is_known = self.observation.down_since.or(other.observation.down_since).is_some();
         (is_close || is_known) && self.at > other.last_up_at && other.at > self.last_up_at
@@ -108,7 +108,7 @@ impl Findings {
         self.0.values().filter(|heard| heard.is_up() == is_up).map(|heard| heard.at).max()
     }
 
-    pub(crate) fn latest_problem(&self) -> Option<Problem> {
+    pub(crate) fn latest_problem(&self) -> Option<TargetError> {
         self.failures().max_by_key(|(_, heard)| heard.at)?.1.problem()
     }
 
@@ -121,7 +121,7 @@ impl Findings {
         ends.max()
     }
 
-    fn failures(&self) -> impl Iterator<Item = (&PublicKey, &Heard)> {
+    fn failures(&self) -> impl Iterator<Item = (&PublicKey, &LatestObservation)> {
         self.0.iter().filter(|(_, heard)| heard.problem().is_some())
     }
 }

@@ -12,7 +12,7 @@ use crate::document::{
 };
 use crate::homes::Homes;
 use crate::incidents::IncidentLog;
-use crate::probe::{Obstacle, Outcome};
+use crate::probe::{Outcome, ProbeError};
 use crate::probe_schedule::FIRST_CHECK_MS;
 use crate::surroundings::MemberNames;
 use crate::tracker::{PROBERS_MAX, Tracker};
@@ -225,12 +225,12 @@ impl MonitorsView<'_> {
     }
 }
 
-/// A board without mDNS reports [`Obstacle::System`], since older members could not read a new case.
-fn explain(obstacle: Obstacle, check: &Check) -> String {
+/// A board without mDNS reports [`ProbeError::System`], since older members could not read a new case.
+fn explain(obstacle: ProbeError, check: &Check) -> String {
     let is_local = check
         .host()
         .is_some_and(|host| host.to_ascii_lowercase().trim_end_matches('.').ends_with(".local"));
-    if obstacle == Obstacle::System && is_local {
+    if obstacle == ProbeError::System && is_local {
         "this board cannot look up names in .local: use the device's IP address".to_owned()
     } else {
         obstacle.to_string()

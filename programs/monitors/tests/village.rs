@@ -23,7 +23,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_monitors::definition::Definition;
 use hypernode_monitors::document::MonitorState;
-use hypernode_monitors::probe::Problem;
+use hypernode_monitors::probe::TargetError;
 use hypernode_monitors::{JobSignal, MonitorRecord};
 
 use judge::News;
@@ -60,7 +60,7 @@ fn measure_outages(count: usize, off: &[usize]) -> [u64; 2] {
         village.set(ANNA, &village.port("cloud", if seed % 3 == 0 { 60 } else { 30 }));
         village.run_between(MINUTE, 4 * MINUTE);
         off.iter().for_each(|board| village.power_off(*board));
-        let problem = if seed % 2 == 0 { Problem::Timeout } else { Problem::Refused };
+        let problem = if seed % 2 == 0 { TargetError::Timeout } else { TargetError::Refused };
         let [down_ms, up_ms] = village.expect_outage_is_told("cloud", problem);
         latest = [latest[0].max(down_ms), latest[1].max(up_ms)];
         off.iter().for_each(|board| village.power_on(*board));
@@ -106,7 +106,7 @@ fn network_of_two_tells_outages_with_either_board() {
     for_seeds(8, |seed| {
         let (mut village, _) = village_with_cloud(2, seed);
         village.power_off(if seed % 4 < 2 { ANNA } else { BEN });
-        let problem = if seed % 2 == 0 { Problem::Timeout } else { Problem::Refused };
+        let problem = if seed % 2 == 0 { TargetError::Timeout } else { TargetError::Refused };
         village.expect_outage_is_told("cloud", problem);
         assert!(village.messages[0].text.contains("Seen only from"));
     });
@@ -148,7 +148,7 @@ fn one_board_or_one_of_two_does_not_blame_a_site_for_its_own_line() {
         }
         village.expect_no_message();
         assert_eq!(village.chain.len(), 1, "{:?}", village.chain);
-        village.expect_outage_is_told("cloud", Problem::Refused);
+        village.expect_outage_is_told("cloud", TargetError::Refused);
     });
 }
 
@@ -157,7 +157,7 @@ fn board_that_was_off_takes_good_and_bad_time_from_the_others() {
     for_seeds(6, |seed| {
         let (mut village, _) = village_with_cloud(2 + usize::try_from(seed % 3).unwrap(), seed);
         village.power_off(ANNA);
-        village.expect_outage_is_told("cloud", Problem::Refused);
+        village.expect_outage_is_told("cloud", TargetError::Refused);
         village.power_on(ANNA);
         village.run(MINUTE);
         let [own, other] =
@@ -276,7 +276,7 @@ fn targets_that_fail_together_come_in_one_message() {
         let names = ["cloud", "mail", "shop", "wiki"];
         names[1..].iter().for_each(|name| village.set(ANNA, &village.port(name, 60)));
         village.run_between(MINUTE, 2 * MINUTE);
-        village.dead_hosts.extend(names.map(|name| (host(name), Problem::Refused)));
+        village.dead_hosts.extend(names.map(|name| (host(name), TargetError::Refused)));
         village.expect_message("cloud", News::Down, 90 * SECOND);
         assert_eq!(names.map(|it| village.messages[0].news_about(it)), [Some(News::Down); 4]);
     });
@@ -288,7 +288,7 @@ fn target_at_home_is_probed_only_by_its_owner() {
         let mut village = MonitoringBoards::new(4, seed);
         village.set(ANNA, &Definition { home: true, ..village.port("nas", 60) });
         village.run_between(MINUTE, 2 * MINUTE);
-        village.expect_outage_is_told("nas", Problem::Timeout);
+        village.expect_outage_is_told("nas", TargetError::Timeout);
         village.power_off(ANNA);
         village.run(5 * MINUTE);
         assert_eq!(village.show(BEN, ANNA, "nas").unwrap().summary.state, MonitorState::Unknown);
@@ -357,7 +357,7 @@ fn pause_resume_and_removal_work_while_nothing_is_sealed() {
         village.set(ANNA, &Definition { paused: true, ..cloud.clone() });
         village.run(SECOND);
         let paused_at = village.now;
-        village.dead_hosts.insert(host("cloud"), Problem::Refused);
+        village.dead_hosts.insert(host("cloud"), TargetError::Refused);
         for board in [BEN, ANNA] {
             village.power_off(board);
             village.power_on(board);

@@ -73,7 +73,7 @@ pub(crate) struct FuelBudget {
 /// A call has had no effect because its member must wait for fuel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct NoFuel {
+pub struct OutOfFuelError {
     pub wait_ms: u64,
     /// Whether only expensive calls must wait.
     pub only_expensive_calls_wait: bool,
@@ -170,28 +170,28 @@ impl FuelBudget {
     }
 
     /// Fails if the member must wait for a refill before any of its calls may begin.
-    pub(crate) fn check_may_begin_call(&self, fuel_per_ms: u64) -> Result<(), NoFuel> {
+    pub(crate) fn check_may_begin_call(&self, fuel_per_ms: u64) -> Result<(), OutOfFuelError> {
         let waits = [
             RefillPolicy::for_large_budget(fuel_per_ms).wait_ms(self.all),
             SMALL_BUDGET.wait_ms(self.extra + SMALL_BUDGET_DEBT_MAX),
         ];
         let Some(wait_ms) = waits.into_iter().flatten().max() else { return Ok(()) };
-        Err(NoFuel { wait_ms, only_expensive_calls_wait: false })
+        Err(OutOfFuelError { wait_ms, only_expensive_calls_wait: false })
     }
 
     /// Fails unless two thirds of the large budget are there. That pays for a long call and for the
     /// parts of the next, so a stream of long calls leaves fuel for the member's short ones.
-    pub(crate) fn check_may_begin_long_call(&self, fuel_per_ms: u64) -> Result<(), NoFuel> {
+    pub(crate) fn check_may_begin_long_call(&self, fuel_per_ms: u64) -> Result<(), OutOfFuelError> {
         let refill = RefillPolicy::for_large_budget(fuel_per_ms);
         let surplus = self.all.saturating_sub(refill.capacity / 3 * 2);
         let Some(wait_ms) = refill.wait_ms(surplus) else { return Ok(()) };
-        Err(NoFuel { wait_ms, only_expensive_calls_wait: true })
+        Err(OutOfFuelError { wait_ms, only_expensive_calls_wait: true })
     }
 
     /// Fails if the small budget is empty, so that calls may use only their allowance.
-    pub(crate) fn check_may_exceed_allowance(&self) -> Result<(), NoFuel> {
+    pub(crate) fn check_may_exceed_allowance(&self) -> Result<(), OutOfFuelError> {
         let Some(wait_ms) = SMALL_BUDGET.wait_ms(self.extra) else { return Ok(()) };
-        Err(NoFuel { wait_ms, only_expensive_calls_wait: true })
+        Err(OutOfFuelError { wait_ms, only_expensive_calls_wait: true })
     }
 }
 

@@ -10,7 +10,7 @@ use hypernode_spaces::error::{Error, Fault};
 
 use crate::accounts::Account;
 use crate::database::Head;
-use crate::fuel::{self, CALL_FUEL_MAX, FuelMeter, NoFuel, READ_FUEL_MAX};
+use crate::fuel::{self, CALL_FUEL_MAX, FuelMeter, OutOfFuelError, READ_FUEL_MAX};
 use crate::log::Sealed;
 use crate::parts::{self, Arrival};
 use crate::program::{Call, Program};
@@ -28,8 +28,8 @@ const SNAPSHOT_STATE_TO_LOG_RATIO: u64 = 4;
 /// A transaction is committed once it has run this many bytes of records.
 const UNCOMMITTED_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// The result of an entry, or `NoFuel` if it has not run and must be written again later.
-pub type Reply = Result<Result<Vec<u8>, Error>, NoFuel>;
+/// The result of an entry, or `OutOfFuelError` if it has not run and must be written again later.
+pub type Reply = Result<Result<Vec<u8>, Error>, OutOfFuelError>;
 
 /// A program, together with the position that its state has reached.
 pub(crate) struct StateMachine<P> {
@@ -319,7 +319,7 @@ impl<P: Program> BatchRunner<'_, P> {
         &mut self,
         state: &mut State<'_>,
         bytes: &[u8],
-    ) -> Result<Result<Outcome, NoFuel>, Fault> {
+    ) -> Result<Result<Outcome, OutOfFuelError>, Fault> {
         let Sealed { sender, time_ms: block_time_ms, .. } = self.record;
         let call = Call { sender, time_ms: self.time_ms, block_time_ms: *block_time_ms, bytes };
         let Some(account) = &mut self.sender_account else {

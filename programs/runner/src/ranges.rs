@@ -29,7 +29,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::accounts::{self, RANGE_OWNERSHIP_PREFIX, RANGE_USAGE_PREFIX};
 use crate::database::{GATEWAY_RANGES_BYTES_MAX, Table};
-use crate::fuel::{self, NoFuel};
+use crate::fuel::{self, OutOfFuelError};
 use crate::state::State;
 
 /// How many bytes of a group's results are stored, for a gateway that sends the group again.
@@ -104,8 +104,8 @@ pub(crate) fn run_group(
     state: &mut State<'_>,
     sender: Option<GroupSender<'_>>,
     bytes: &mut u64,
-    mut run: impl FnMut(&mut State<'_>, &[u8]) -> Result<Result<Outcome, NoFuel>, Fault>,
-) -> Result<Result<GroupResult, NoFuel>, Fault> {
+    mut run: impl FnMut(&mut State<'_>, &[u8]) -> Result<Result<Outcome, OutOfFuelError>, Fault>,
+) -> Result<Result<GroupResult, OutOfFuelError>, Fault> {
     let key = group.range.to_be_bytes();
     let stored = state.value_in(Table::Ranges, &key)?;
     let old_bytes = stored.map_or(0, <[u8]>::len) as u64;

@@ -12,7 +12,7 @@ use hypernode_spaces::error::{Error, Fault};
 use crate::database::{Database, SimulationSettings};
 use crate::executor::ExecutorInput;
 use crate::follower::LogFollower;
-pub use crate::fuel::NoFuel;
+pub use crate::fuel::OutOfFuelError;
 use crate::log::{ChainStreamItem, Log, News, Snapshot};
 pub use crate::machine::Reply;
 use crate::machine::StateMachine;

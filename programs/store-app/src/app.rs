@@ -15,7 +15,7 @@ use hypernode_core::report::health::Reason;
 use hypernode_core::types::clock::Monotonic;
 use hypernode_http::timeout;
 use hypernode_kv::{Store, write_timeout};
-use hypernode_node::documents::SpaceDocument;
+use hypernode_node::api_types::SpaceDocument;
 use hypernode_node::engine::Engine;
 use hypernode_node::host::child;
 use hypernode_node::host::tasks::Job;

@@ -4,12 +4,12 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::api::{self, TOKEN_ENV_VAR};
-use hypernode_base::side_command::{Pluggable, Syntax};
-use hypernode_base::text::output::{Output, escape_path, start_log};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::api::{self, TOKEN_ENV_VAR};
+use hypernode_cli_support::side_command::{Pluggable, Syntax};
+use hypernode_cli_support::text::output::{Output, escape_path, start_log};
 use hypernode_etcd::{Access, Guard, Listeners, Service};
 use hypernode_gateway::{Error, Options, Server};
 use hypernode_node::disk::tokens::TokenFile;
@@ -70,7 +70,7 @@ impl Pluggable for Gateway {
     /// Runs the gateway until it fails or is killed. No accepted write is lost in either case.
     fn run(self, _: &GlobalOptions, _: &mut Output) -> CommandResult {
         let Ok(Some(at)) = value::parse_etcd_listen(&self.listen) else {
-            return Err(Failure::usage("--listen: write IP:PORT, such as 127.0.0.1:2379"));
+            return Err(CommandError::usage("--listen: write IP:PORT, such as 127.0.0.1:2379"));
         };
         let guard = client_guard(at.ip, self.require_token)?;
 
@@ -105,7 +105,7 @@ impl Pluggable for Gateway {
                     "name their HTTP ports, and set {TOKEN_ENV_VAR} to what \
                      `hypernode token new NAME --write-data` prints on each, separated by commas"
                 );
-                return Err(Failure::new(Exit::Permission, "refused", message).action(action));
+                return Err(CommandError::new(Exit::Permission, "refused", message).action(action));
             }
             Err(Error::Unavailable(why)) => {
                 log::warn!("no member answers: {why}; writes wait here until one does")
@@ -131,21 +131,21 @@ impl Pluggable for Gateway {
     }
 }
 
-fn stopped_failure(dir: &Path, error: Error) -> Failure {
+fn stopped_failure(dir: &Path, error: Error) -> CommandError {
     let why = if let Error::Stopped(why) = error { why } else { error.to_string() };
     let message = format!("the gateway in {} cannot run: {why}", escape_path(dir));
-    Failure::new(Exit::Failed, "gateway", message)
+    CommandError::new(Exit::Failed, "gateway", message)
         .action("give each gateway a directory of its own, with --dir")
 }
 
 /// The check of the clients of a gateway that listens on `own`.
-fn client_guard(own: IpAddr, requires_token: bool) -> Result<Guard, Failure> {
+fn client_guard(own: IpAddr, requires_token: bool) -> Result<Guard, CommandError> {
     let secret =
         api::non_empty_env_var(CLIENT_TOKEN_ENV_VAR).map(|token| TokenFile::digest(&token));
     if secret.is_none() && (requires_token || !own.is_loopback()) {
         let clients = if requires_token { "all clients" } else { "clients on other machines" };
         let message = format!("{clients} need a token, and {CLIENT_TOKEN_ENV_VAR} is not set");
-        return Err(Failure::usage(message)
+        return Err(CommandError::usage(message)
             .action("set it to a long random text, such as that of `openssl rand -hex 16`"));
     }
     Ok(Box::new(move |client, token| match token {
@@ -158,11 +158,15 @@ fn client_guard(own: IpAddr, requires_token: bool) -> Result<Guard, Failure> {
 }
 
 /// Parses a list of URLs, and gives each the token at its position in `tokens`, or the only one.
-fn parse_servers(option: &str, urls: &str, tokens: Option<&str>) -> Result<Vec<Server>, Failure> {
+fn parse_servers(
+    option: &str,
+    urls: &str,
+    tokens: Option<&str>,
+) -> Result<Vec<Server>, CommandError> {
     let urls = split_list(urls);
     let tokens = split_list(tokens.unwrap_or_default());
     if urls.is_empty() {
-        return Err(Failure::usage(format!(
+        return Err(CommandError::usage(format!(
             "{option} takes http://HOST:PORT, separated by commas"
         )));
     }
@@ -174,7 +178,7 @@ fn parse_servers(option: &str, urls: &str, tokens: Option<&str>) -> Result<Vec<S
         );
         let action = "give one token that all have accepted, or one of each, in the same order and \
                       separated by commas";
-        return Err(Failure::usage(message).action(action));
+        return Err(CommandError::usage(message).action(action));
     }
 
     let mut servers = Vec::new();

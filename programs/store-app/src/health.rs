@@ -13,7 +13,7 @@ use hypernode_core::report::health::{Health, Reason};
 use hypernode_core::report::signing::why_unsigned;
 use hypernode_core::types::clock::{Monotonic, Now, words};
 use hypernode_core::types::text::plain;
-use hypernode_node::documents::TaskReport;
+use hypernode_node::api_types::TaskReport;
 use hypernode_node::engine::Engine;
 use hypernode_node::host::tasks::JobSupervisor;
 use hypernode_runner::{Phase, Report};

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
 use ct_codecs::{Base64, Encoder};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::{CONFIG, Flag, GlobalOptions, JSON, api, json};
-use hypernode_base::input::file;
-use hypernode_base::side_command::{Pluggable, Syntax};
-use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::{CONFIG, Flag, GlobalOptions, JSON, api, json};
+use hypernode_cli_support::input::file;
+use hypernode_cli_support::side_command::{Pluggable, Syntax};
+use hypernode_cli_support::text::output::{Output, print_stderr};
 use hypernode_core::types::text::plain;
 use hypernode_node::host::clock::sleep;
 use hypernode_runner::LONG_CALL_BYTES_MAX;
@@ -190,7 +190,7 @@ impl Get {
         let found = client.get("", &[("key", Some(self.key.clone())), revision, stale])?;
         let Some(key) = found["keys"].get(0) else {
             let message = format!("there is no key {}", plain(&self.key));
-            return Err(Failure::new(Exit::Failed, "no_key", message)
+            return Err(CommandError::new(Exit::Failed, "no_key", message)
                 .action("`hypernode kv list` shows the keys"));
         };
         let value = field_bytes(key, "value");
@@ -338,16 +338,16 @@ impl Put {
     }
 }
 
-fn too_long_failure() -> Failure {
+fn too_long_failure() -> CommandError {
     let message = format!("the value has more than {VALUE_BYTES_MAX} bytes");
-    Failure::new(Exit::Failed, "too_long", message).action("spread it over several keys")
+    CommandError::new(Exit::Failed, "too_long", message).action("spread it over several keys")
 }
 
 impl Delete {
     fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let client = Client::new(global, self.space)?;
         if self.key.is_empty() {
-            return Err(Failure::usage("the key is empty")
+            return Err(CommandError::usage("the key is empty")
                 .action("to delete all keys, use `etcdctl del --prefix \"\"`"));
         }
         let kind = if self.prefix { "prefix" } else { "key" };

@@ -2,17 +2,17 @@
 //! node's chain says of one.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::api::ApiClient;
-use hypernode_base::text::output::{Output, print_stderr};
-use hypernode_base::text::table::Table;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::api::ApiClient;
+use hypernode_cli_support::text::output::{Output, print_stderr};
+use hypernode_cli_support::text::table::Table;
 use hypernode_core::types::address::Address as Parsed;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::hex;
 use hypernode_core::types::network::Network;
-use hypernode_node::documents::AccountDocument;
+use hypernode_node::api_types::AccountDocument;
 use hypernode_units::number::parse_unsigned;
 use serde::Serialize;
 
@@ -55,7 +55,7 @@ impl Address {
         }
 
         if self.network.is_none() && global.api.is_some() {
-            return Err(Failure::usage("a public key or --check needs a network, not --api")
+            return Err(CommandError::usage("a public key or --check needs a network, not --api")
                 .action("name it with --network or --config"));
         }
 
@@ -65,7 +65,7 @@ impl Address {
             (None, Some(text)) => (validate_address(text, &network)?, Some("valid")),
             _ => {
                 let message = "expected either a public key or --check with an address";
-                return Err(Failure::usage(message));
+                return Err(CommandError::usage(message));
             }
         };
 
@@ -75,7 +75,9 @@ impl Address {
 
     fn query_node(&self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let Some(address) = &self.subject else {
-            return Err(Failure::usage("expected a name, an address, a public key or --check"));
+            return Err(CommandError::usage(
+                "expected a name, an address, a public key or --check",
+            ));
         };
 
         let address = &address.trim().replace('…', "...");
@@ -84,8 +86,12 @@ impl Address {
             .bytes()
             .all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
         {
-            return Err(Failure::new(Exit::Usage, "character", "this is neither name nor address")
-                .action("an address has letters and digits only"));
+            return Err(CommandError::new(
+                Exit::Usage,
+                "character",
+                "this is neither name nor address",
+            )
+            .action("an address has letters and digits only"));
         }
 
         let account = fetch_account(&global.client()?, address, self.from)?;
@@ -102,7 +108,7 @@ fn is_public_key(text: &str) -> bool {
     matches!(text.len(), 64 | 128) && hex::decode(text).is_ok()
 }
 
-fn address_of_key(key: &str, network: &Network) -> Result<String, Failure> {
+fn address_of_key(key: &str, network: &Network) -> Result<String, CommandError> {
     let bytes =
         hex::decode(key).map_err(|error| bad_key("not a public key".into()).with_cause(&error))?;
     if !matches!(bytes.len(), 32 | 64) {
@@ -112,16 +118,16 @@ fn address_of_key(key: &str, network: &Network) -> Result<String, Failure> {
     Ok(Parsed::of_bytes(&bytes, network.prefix()).to_string())
 }
 
-fn bad_key(message: String) -> Failure {
-    Failure::new(Exit::Failed, "public_key", message)
+fn bad_key(message: String) -> CommandError {
+    CommandError::new(Exit::Failed, "public_key", message)
         .action("`hypernode key show` prints that of a key file")
 }
 
-fn validate_address(text: &str, network: &Network) -> Result<String, Failure> {
+fn validate_address(text: &str, network: &Network) -> Result<String, CommandError> {
     let address = Parsed::parse(text, network.prefix()).map_err(|error| {
         // The message includes the error code, because that is what `--check` was asked for.
         let message = format!("not an address of network {}: {}", network.name, error.code());
-        Failure::new(Exit::Failed, error.code(), message)
+        CommandError::new(Exit::Failed, error.code(), message)
             .with_cause(&error)
             .action("compare it with where it comes from, and --network with its network")
     })?;
@@ -133,7 +139,7 @@ fn fetch_account(
     api: &ApiClient,
     address: &str,
     from: Option<u64>,
-) -> Result<AccountDocument, Failure> {
+) -> Result<AccountDocument, CommandError> {
     let mut whole = fetch_account_page(api, address, from.map(Height))?;
     while let Some(next) = whole.searched.next {
         let more = fetch_account_page(api, address, Some(next))?;
@@ -152,12 +158,12 @@ fn fetch_account_page(
     api: &ApiClient,
     address: &str,
     from: Option<Height>,
-) -> Result<AccountDocument, Failure> {
+) -> Result<AccountDocument, CommandError> {
     let query = from.map(|from| format!("?from={from}")).unwrap_or_default();
     api.fetch_json(&format!("/v1/addresses/{address}{query}"))
 }
 
-fn print(account: &AccountDocument, out: &mut Output) -> Result<(), Failure> {
+fn print(account: &AccountDocument, out: &mut Output) -> Result<(), CommandError> {
     out.line(format_args!("address     {}", account.address))?;
     if let Some(name) = account.name {
         out.line(format_args!("name        {name}"))?;

@@ -1,13 +1,13 @@
 //! `block`, `blocks` and `headers`: the chain as a node holds it.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::api::ApiClient;
-use hypernode_base::text::output::Output;
-use hypernode_base::text::table::Table;
-use hypernode_node::documents::{BlockDocument, BlocksDocument, HeaderDocument, HeadersDocument};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::api::ApiClient;
+use hypernode_cli_support::text::output::Output;
+use hypernode_cli_support::text::table::Table;
+use hypernode_node::api_types::{BlockDocument, BlocksDocument, HeaderDocument, HeadersDocument};
 use hypernode_units::date::format_to_second;
 use hypernode_units::number::{parse_positive, parse_unsigned};
 use hypernode_units::short_form::parse_number_or_hash;
@@ -128,9 +128,9 @@ fn fetch_many_blocks(
     api: &ApiClient,
     first: Option<u64>,
     count: u64,
-) -> Result<BlocksDocument, Failure> {
+) -> Result<BlocksDocument, CommandError> {
     if count > BLOCKS_LISTED_MAX {
-        return Err(Failure::usage(format!("--count can be {BLOCKS_LISTED_MAX} at most")));
+        return Err(CommandError::usage(format!("--count can be {BLOCKS_LISTED_MAX} at most")));
     }
 
     let status = api.status()?;
@@ -182,7 +182,7 @@ fn forger(header: &HeaderDocument, out: &Output) -> Option<String> {
     header.forger_address.as_ref().map(|address| out.member(header.forger_name, address))
 }
 
-fn print_header(header: &HeaderDocument, out: &mut Output) -> Result<(), Failure> {
+fn print_header(header: &HeaderDocument, out: &mut Output) -> Result<(), CommandError> {
     let fields = [
         ("height", Some(header.height.to_string())),
         ("hash", header.hash.map(|hash| hash.to_string())),

@@ -1,11 +1,11 @@
 //! `clock`: round and slot of a network at a moment.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::period;
-use hypernode_base::text::output::Output;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::period;
+use hypernode_cli_support::text::output::Output;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_node::host::clock::SystemClock;
 use hypernode_units::date::format_to_second;
@@ -47,7 +47,7 @@ impl Clock {
             let origin = format_to_second(clock.origin);
             let message =
                 format!("network {} starts at {origin}, {wait} after this time", network.name);
-            Failure::new(Exit::Failed, "before_origin", message)
+            CommandError::new(Exit::Failed, "before_origin", message)
                 .action("ask for a later time with --at")
         })?;
 

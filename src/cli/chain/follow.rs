@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::api::ApiClient;
-use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::api::ApiClient;
+use hypernode_cli_support::text::output::{Output, print_stderr};
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::point::Point;
-use hypernode_node::documents::{BlockDocument, BlocksDocument};
+use hypernode_node::api_types::{BlockDocument, BlocksDocument};
 use hypernode_node::host::clock::sleep;
 use hypernode_units::number::parse_unsigned;
 use serde::Serialize;
@@ -80,7 +80,7 @@ impl Follow {
 
 impl PrintedBlocks {
     /// Prints new blocks. Returns whether more may be available at once.
-    fn print_new(&mut self, api: &ApiClient, out: &mut Output) -> Result<bool, Failure> {
+    fn print_new(&mut self, api: &ApiClient, out: &mut Output) -> Result<bool, CommandError> {
         let rolled_back =
             self.roll_back(|point| Ok(api.point_at(point.height)? == Some(*point)))?;
         if let Some(rolled_back) = rolled_back {
@@ -105,8 +105,8 @@ impl PrintedBlocks {
     /// any.
     fn roll_back(
         &mut self,
-        mut is_on_best_chain: impl FnMut(&Point) -> Result<bool, Failure>,
-    ) -> Result<Option<RolledBack>, Failure> {
+        mut is_on_best_chain: impl FnMut(&Point) -> Result<bool, CommandError>,
+    ) -> Result<Option<RolledBack>, CommandError> {
         let before = self.points.len();
         while let Some(last) = self.points.last() {
             if is_on_best_chain(last)? {
@@ -139,7 +139,7 @@ impl PrintedBlocks {
 #[cfg(test)]
 mod tests {
     use hypernode_core::types::hash::{BlockHash, Hash};
-    use hypernode_node::documents::HeaderDocument;
+    use hypernode_node::api_types::HeaderDocument;
 
     use super::*;
 

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::text::output::Output;
-use hypernode_base::text::table::Table;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::text::output::Output;
+use hypernode_cli_support::text::table::Table;
 use hypernode_core::contract::status::PeerStatus;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::point::Point;
-use hypernode_node::documents::PeersDocument;
+use hypernode_node::api_types::PeersDocument;
 use hypernode_units::number::format_count;
 use serde::Serialize;
 
@@ -74,8 +74,8 @@ impl Answer {
     fn new(
         own: Point,
         peers: &[PeerStatus],
-        mut our_block_at: impl FnMut(Height) -> Result<Option<Point>, Failure>,
-    ) -> Result<Answer, Failure> {
+        mut our_block_at: impl FnMut(Height) -> Result<Option<Point>, CommandError>,
+    ) -> Result<Answer, CommandError> {
         let mut tips: BTreeMap<Point, (usize, usize)> = BTreeMap::from([(own, (0, 0))]);
         for peer in peers {
             let Some(tip) = peer.tip else { continue };

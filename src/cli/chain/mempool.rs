@@ -1,12 +1,12 @@
 //! `mempool`: the messages that wait for a block.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::CommandResult;
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::text::output::Output;
-use hypernode_base::text::table::Table;
-use hypernode_node::documents::MempoolDocument;
+use hypernode_cli_support::error::CommandResult;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::text::output::Output;
+use hypernode_cli_support::text::table::Table;
+use hypernode_node::api_types::MempoolDocument;
 
 /// List the messages that wait for a block.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::peer_client::{PeerClient, with_peer};
-use hypernode_base::text::output::Output;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::peer_client::{PeerClient, with_peer};
+use hypernode_cli_support::text::output::Output;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::message::{Hello, Message, Tip};
+use hypernode_core::types::message::{Hello, PeerMessage, Tip};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::version;
 use hypernode_node::host::clock::SystemClock;
@@ -71,18 +71,18 @@ impl Ping {
         let count = self.count.unwrap_or(PING_COUNT_DEFAULT);
         if count > PING_COUNT_MAX {
             let message = format!("--count is 1 to {PING_COUNT_MAX}");
-            return Err(Failure::usage(message));
+            return Err(CommandError::usage(message));
         }
 
         let network = match (&self.network, &global.config) {
             (Some(_), Some(_)) => {
                 let message = "--network and --config exclude each other";
-                return Err(Failure::usage(message));
+                return Err(CommandError::usage(message));
             }
             (named, _) => global.network(named.as_deref())?,
         };
         let host = self.node.parse::<HostPort>().map_err(|error| {
-            Failure::new(Exit::Usage, "endpoint", format!("{} is no HOST:PORT", self.node))
+            CommandError::new(Exit::Usage, "endpoint", format!("{} is no HOST:PORT", self.node))
                 .action(error.to_string())
         })?;
 
@@ -95,7 +95,7 @@ impl Ping {
 }
 
 /// Pings a node `count` times.
-async fn send_pings(client: &mut PeerClient<'_>, count: u64) -> Result<Replies, Failure> {
+async fn send_pings(client: &mut PeerClient<'_>, count: u64) -> Result<Replies, CommandError> {
     let clock = SystemClock::start();
     let mut replies = Replies::default();
     for nonce in 1..=count {
@@ -103,11 +103,12 @@ async fn send_pings(client: &mut PeerClient<'_>, count: u64) -> Result<Replies, 
             Timer::after(PING_INTERVAL).await;
         }
         let asked = instant();
-        client.send(&Message::Ping { nonce });
+        client.send(&PeerMessage::Ping { nonce });
         loop {
             let message = client.receive().await?;
             // A node whose clock is not set says so in a pong with another nonce.
-            let is_extra = matches!(*message, Message::Pong { nonce: other, .. } if other != nonce);
+            let is_extra =
+                matches!(*message, PeerMessage::Pong { nonce: other, .. } if other != nonce);
             if is_extra {
                 continue;
             }
@@ -123,11 +124,11 @@ async fn send_pings(client: &mut PeerClient<'_>, count: u64) -> Result<Replies, 
 impl Replies {
     /// Takes in a message. Returns whether it answers a ping. Other things that a node says to its
     /// peers are ignored.
-    fn receive(&mut self, message: &Message, wall: u64, elapsed: Duration) -> bool {
-        if let Message::Tip(tip) = message {
+    fn receive(&mut self, message: &PeerMessage, wall: u64, elapsed: Duration) -> bool {
+        if let PeerMessage::Tip(tip) = message {
             self.tip = Some(*tip);
         }
-        let Message::Pong { clock, .. } = message else { return false };
+        let PeerMessage::Pong { clock, .. } = message else { return false };
         let half = i64::try_from(elapsed.as_millis() / 2).unwrap_or(i64::MAX);
         let theirs = i64::try_from(clock.0).unwrap_or(i64::MAX);
         let ours = i64::try_from(wall).unwrap_or(i64::MAX);
@@ -202,13 +203,13 @@ mod tests {
         let (network, mut replies) = (Network::test(), Replies::default());
         let (key, channel) = (SecretKey::from_seed([3; 32]), Hash([4; 32]));
         let hello = Hello::sign(&key, &network.id(), (&channel, false), &Verifier::default());
-        let pong = |clock| Message::Pong { nonce: 1, clock: Timestamp(clock) };
+        let pong = |clock| PeerMessage::Pong { nonce: 1, clock: Timestamp(clock) };
         for (message, wall, ms) in [
             (pong(1_000), 1_000, 900),
             (pong(1_000), 1_052, 4),
-            (Message::Bye(ByeReason::Full), 0, 0),
+            (PeerMessage::Bye(ByeReason::Full), 0, 0),
         ] {
-            let is_pong = matches!(message, Message::Pong { .. });
+            let is_pong = matches!(message, PeerMessage::Pong { .. });
             assert_eq!(replies.receive(&message, wall, Duration::from_millis(ms)), is_pong);
         }
         let answer = Answer::new(&network, "127.0.0.1:1".parse().unwrap(), &hello, &replies);

@@ -1,16 +1,16 @@
 //! `round`: whose slots a round has, and what became of them.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::CommandResult;
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::api::ApiClient;
-use hypernode_base::text::output::Output;
-use hypernode_base::text::table::Table;
+use hypernode_cli_support::error::CommandResult;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::api::ApiClient;
+use hypernode_cli_support::text::output::Output;
+use hypernode_cli_support::text::table::Table;
 use hypernode_core::report::reasons;
 use hypernode_core::report::turns::TurnOutcome;
 use hypernode_core::types::clock::Timestamp;
-use hypernode_node::documents::{
+use hypernode_node::api_types::{
     ADVICE_TO_WRITE, RoundDocument, SlotDocument, SlotOutcome, StatusDocument,
 };
 use hypernode_units::date::format_to_second;

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::CommandResult;
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::text::output::Output;
-use hypernode_base::text::table::Table;
+use hypernode_cli_support::error::CommandResult;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::text::output::Output;
+use hypernode_cli_support::text::table::Table;
 use hypernode_core::types::name::Name;
-use hypernode_node::documents::{SealDocument, VoterDocument};
+use hypernode_node::api_types::{SealDocument, VoterDocument};
 use hypernode_units::date;
 use hypernode_units::short_form::parse_number_or_hash;
 

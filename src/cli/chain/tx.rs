@@ -1,17 +1,17 @@
 //! `tx`: one message, and the block that holds it.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::api::ApiClient;
-use hypernode_base::text::output::Output;
-use hypernode_base::text::progress::Progress;
-use hypernode_base::text::wrap::keep_whole;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::api::ApiClient;
+use hypernode_cli_support::text::output::Output;
+use hypernode_cli_support::text::progress::Progress;
+use hypernode_cli_support::text::wrap::keep_whole;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::text::plain;
-use hypernode_node::documents::{FoundDocument, MessageStage, SentDocument, TraceStep};
+use hypernode_node::api_types::{FoundDocument, MessageStage, SentDocument, TraceStep};
 use hypernode_units::date::format_to_millisecond;
 use hypernode_units::number::parse_unsigned;
 use hypernode_units::short_form::ShortForm;
@@ -46,7 +46,7 @@ struct Traced {
 impl Tx {
     pub(crate) fn run(mut self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         if self.trace && self.from.is_some() {
-            return Err(Failure::usage("--trace searches no blocks, so it takes no --from"));
+            return Err(CommandError::usage("--trace searches no blocks, so it takes no --from"));
         }
 
         let api = global.client()?;
@@ -89,7 +89,7 @@ impl Tx {
                         .to_owned()
                 }
             };
-            return Err(Failure::new(Exit::Failed, "not_found", message).action(action));
+            return Err(CommandError::new(Exit::Failed, "not_found", message).action(action));
         };
 
         if global.json {
@@ -109,7 +109,7 @@ impl Tx {
         let traced: Traced = api.fetch_json(&format!("/v1/txs/{}", self.id))?;
         let Some(first) = traced.trace.first().map(|step| step.at) else {
             let message = format!("this node has no trace of message {}", self.id);
-            return Err(Failure::new(Exit::Failed, "not_found", message).action(
+            return Err(CommandError::new(Exit::Failed, "not_found", message).action(
                 "it traces only the newest messages since its start; try without --trace",
             ));
         };
@@ -140,7 +140,7 @@ impl Tx {
         api: &ApiClient,
         from: Option<Height>,
         end: Height,
-    ) -> Result<FoundDocument, Failure> {
+    ) -> Result<FoundDocument, CommandError> {
         let mut answer = self.fetch_page(api, from)?;
         let start = answer.searched.from;
         let pruned_below = answer.searched.pruned_below;
@@ -157,7 +157,11 @@ impl Tx {
         Ok(answer)
     }
 
-    fn fetch_page(&self, api: &ApiClient, from: Option<Height>) -> Result<FoundDocument, Failure> {
+    fn fetch_page(
+        &self,
+        api: &ApiClient,
+        from: Option<Height>,
+    ) -> Result<FoundDocument, CommandError> {
         let query = from.map(|from| format!("?from={from}")).unwrap_or_default();
         api.fetch_json(&format!("/v1/txs/{}{query}", self.id))
     }
@@ -169,7 +173,7 @@ fn parse_id(text: &str) -> Result<String, String> {
 }
 
 /// Prints a message's fields, one on each line.
-fn print_message(sent: &SentDocument, out: &mut Output) -> Result<(), Failure> {
+fn print_message(sent: &SentDocument, out: &mut Output) -> Result<(), CommandError> {
     let message = &sent.message;
     let place = match sent.height {
         Some(height) => format!("block {height}"),

@@ -1,8 +1,8 @@
 //! Whether anybody would tell the owner when something is wrong, in the words of `status` and
 //! `check`.
 
-use hypernode_base::check::{Finding, Level};
-use hypernode_base::text::advice::START_WATCH_COMMAND;
+use hypernode_cli_support::check::{Finding, Level};
+use hypernode_cli_support::text::advice::START_WATCH_COMMAND;
 use hypernode_core::contract::status::{AlertStatus, Status};
 use hypernode_node::settings::contact::{why_not_public, why_unusable};
 use hypernode_units::date;

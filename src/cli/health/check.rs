@@ -3,17 +3,17 @@
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::check::{Finding, Level};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::config::Layers;
-use hypernode_base::input::file;
-use hypernode_base::text::output::{Output, escape_path, print_stderr};
-use hypernode_base::text::style::Style;
+use hypernode_cli_support::check::{Finding, Level};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::config::Layers;
+use hypernode_cli_support::input::file;
+use hypernode_cli_support::text::output::{Output, escape_path, print_stderr};
+use hypernode_cli_support::text::style::Style;
 use hypernode_core::types::network::Network;
+use hypernode_node::api_types::StatusDocument;
 use hypernode_node::disk::directory::folder_of;
-use hypernode_node::documents::StatusDocument;
 use serde::Serialize;
 
 use super::status::beside;
@@ -46,7 +46,7 @@ impl Check {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let prints_report = self.report.as_deref() == Some(Path::new("-"));
         if prints_report && global.json {
-            return Err(Failure::usage("--report - prints a text, so leave out --json"));
+            return Err(CommandError::usage("--report - prints a text, so leave out --json"));
         }
         let report_file = if prints_report { None } else { self.report };
         if let Some(path) = &report_file {
@@ -93,7 +93,7 @@ impl Check {
 /// Looks at a machine that has no node yet. It is measured by what a coin's network needs.
 fn check_bare_machine(
     global: &GlobalOptions,
-    status: &Result<StatusDocument, Failure>,
+    status: &Result<StatusDocument, CommandError>,
 ) -> Vec<Finding> {
     let settings =
         Layers::read(global.config()).and_then(|layers| layers.valid_settings(Network::main()));
@@ -103,7 +103,10 @@ fn check_bare_machine(
     }
 }
 
-fn run_checks(global: &GlobalOptions, status: &Result<StatusDocument, Failure>) -> Vec<Finding> {
+fn run_checks(
+    global: &GlobalOptions,
+    status: &Result<StatusDocument, CommandError>,
+) -> Vec<Finding> {
     let config = match Layers::read(global.config()).and_then(|layers| layers.settings()) {
         Ok(config) => config,
         Err(failure) if failure.has_code("no_network") => {

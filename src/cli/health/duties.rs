@@ -1,18 +1,18 @@
 //! `duties`: the slots of a node: which it will forge, which it forged, lost or missed, and why.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::api::ApiClient;
-use hypernode_base::text::output::Output;
-use hypernode_base::text::style::Style;
-use hypernode_base::text::wrap::{COLUMNS, wrap};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::api::ApiClient;
+use hypernode_cli_support::text::output::Output;
+use hypernode_cli_support::text::style::Style;
+use hypernode_cli_support::text::wrap::{COLUMNS, wrap};
 use hypernode_core::contract::status::{Duties as Report, Duty, Status};
 use hypernode_core::report::ages::{idle_ms_until_next_beat, seal_age};
 use hypernode_core::report::signing::why_unsigned;
 use hypernode_core::report::turns::{PastTurn, TurnOutcome};
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
-use hypernode_node::documents::{RoundDocument, SlotOutcome, StatusDocument, TurnsDocument};
+use hypernode_node::api_types::{RoundDocument, SlotOutcome, StatusDocument, TurnsDocument};
 use hypernode_units::date::format_to_second;
 use hypernode_units::duration::words;
 use serde::Serialize;
@@ -80,7 +80,9 @@ struct Answer {
 impl Duties {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         if self.no_reboot && !self.wait {
-            return Err(Failure::usage("--no-reboot is an option of --wait").action("add --wait"));
+            return Err(
+                CommandError::usage("--no-reboot is an option of --wait").action("add --wait")
+            );
         }
 
         let api = global.client()?;
@@ -117,7 +119,7 @@ impl Duties {
 }
 
 impl Schedule {
-    fn fetch(api: &ApiClient) -> Result<Schedule, Failure> {
+    fn fetch(api: &ApiClient) -> Result<Schedule, CommandError> {
         let StatusDocument { status, turns, .. } = api.fetch_json("/v1/status")?;
         // `ApiClient::status` has the error for a node whose storage has failed.
         let status = match status {

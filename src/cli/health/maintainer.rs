@@ -1,14 +1,14 @@
 //! `maintainer`: shows how a coin's network stands, and what needs its maintainers.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::text::output::Output;
-use hypernode_base::text::table::Table;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::text::output::Output;
+use hypernode_cli_support::text::table::Table;
 use hypernode_core::contract::registry_status::ReaderState;
 use hypernode_core::report::holder::QuorumState;
-use hypernode_node::documents::maintainer::{MaintainerDocument, ReaderDocument};
+use hypernode_node::api_types::maintainer::{MaintainerDocument, ReaderDocument};
 use hypernode_units::date::format_in_words;
 
 const PATH: &str = "/v1/maintainer";
@@ -37,7 +37,7 @@ impl Maintainer {
     }
 }
 
-fn print_needs(screen: &MaintainerDocument, out: &mut Output) -> Result<(), Failure> {
+fn print_needs(screen: &MaintainerDocument, out: &mut Output) -> Result<(), CommandError> {
     let style = out.style();
     let headline = match (screen.needs.is_empty(), screen.unknown.is_empty()) {
         (true, true) => style.good(&screen.headline),

@@ -3,18 +3,18 @@
 use std::path::Path;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::config::raw::Raw;
-use hypernode_base::input::config::{self, Layers};
-use hypernode_base::input::file;
-use hypernode_base::text::advice::NO_HTTP_PORT_ADVICE;
-use hypernode_base::text::output::{Output, escape_path, print_stderr};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::config::raw::Raw;
+use hypernode_cli_support::input::config::{self, Layers};
+use hypernode_cli_support::input::file;
+use hypernode_cli_support::text::advice::NO_HTTP_PORT_ADVICE;
+use hypernode_cli_support::text::output::{Output, escape_path, print_stderr};
 use hypernode_core::types::endpoint::Endpoint;
+use hypernode_node::api_types::{NewToken, Token};
 use hypernode_node::disk::directory::folder_of;
 use hypernode_node::disk::tokens::{LINK_NAME_PREFIX, TokenFile};
-use hypernode_node::documents::{NewToken, Token};
 use hypernode_node::http::login::LoginFile;
 use hypernode_node::settings::{self, SettingKey};
 use hypernode_services::new_node::DATA_DIR_NAME;
@@ -67,7 +67,9 @@ impl Page {
     /// Makes a token, and prints the link with it.
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         if self.reset_password && (global.api.is_some() || self.read_only) {
-            return Err(Failure::usage("--reset-password goes with neither --api nor --read-only"));
+            return Err(CommandError::usage(
+                "--reset-password goes with neither --api nor --read-only",
+            ));
         }
 
         let store = match waiting_setup(global)? {
@@ -78,12 +80,12 @@ impl Page {
         if let Some(url) = &self.url
             && !is_web_url(url)
         {
-            return Err(Failure::usage("--url begins with https:// or http://"));
+            return Err(CommandError::usage("--url begins with https:// or http://"));
         }
 
         let known = store.list()?;
         let at = known.http.ok_or_else(|| {
-            Failure::new(
+            CommandError::new(
                 Exit::Configuration,
                 "no_page",
                 "this node has no HTTP port, and so no page",
@@ -173,7 +175,7 @@ fn is_web_url(url: &str) -> bool {
 
 /// Lets this token set the password. No route does that: only whoever can write the data directory
 /// may, since the password guards the cold key.
-fn reserve_claim(global: &GlobalOptions, token: &str) -> Result<(), Failure> {
+fn reserve_claim(global: &GlobalOptions, token: &str) -> Result<(), CommandError> {
     let layers = match waiting_setup(global)? {
         Some(layers) => layers,
         None => Layers::read(global.config())?,
@@ -185,7 +187,11 @@ fn reserve_claim(global: &GlobalOptions, token: &str) -> Result<(), Failure> {
 
 /// Makes the token of a new link, numbered after the links among `tokens`. Revokes the oldest link if
 /// there would be too many.
-fn add_link_token(store: &TokenStore, tokens: &[Token], write: bool) -> Result<NewToken, Failure> {
+fn add_link_token(
+    store: &TokenStore,
+    tokens: &[Token],
+    write: bool,
+) -> Result<NewToken, CommandError> {
     let links: Vec<u32> = tokens
         .iter()
         .filter_map(|token| token.name.strip_prefix(LINK_NAME_PREFIX)?.parse().ok())
@@ -204,7 +210,7 @@ fn add_link_token(store: &TokenStore, tokens: &[Token], write: bool) -> Result<N
 
 /// If there is no node yet and `hypernode setup` has waited for it: the page's address and the
 /// data directory, as a configuration would give them.
-fn waiting_setup(global: &GlobalOptions) -> Result<Option<Layers>, Failure> {
+fn waiting_setup(global: &GlobalOptions) -> Result<Option<Layers>, CommandError> {
     let installed = Path::new(config::FILE);
     let here = Path::new(config::CONFIG_FILE_NAME);
     let files = match &global.config {

@@ -1,14 +1,14 @@
 //! `peers`: the connections of a node, and how others ended.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::text::output::Output;
-use hypernode_base::text::table::Table;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::text::output::Output;
+use hypernode_cli_support::text::table::Table;
 use hypernode_core::contract::status::{BannedPeer, EndedPeer, UnreachedMember};
 use hypernode_core::types::text::plain;
-use hypernode_node::documents::PeersDocument;
+use hypernode_node::api_types::PeersDocument;
 use hypernode_units::duration::words;
 
 use super::status::reach;
@@ -120,7 +120,7 @@ fn describe_unreached(list: &[UnreachedMember], out: &Output) -> String {
 }
 
 /// Prints the closed connections, each with its reason. The list has the newest first.
-fn print_ended(list: &[EndedPeer], shows_all: bool, out: &mut Output) -> Result<(), Failure> {
+fn print_ended(list: &[EndedPeer], shows_all: bool, out: &mut Output) -> Result<(), CommandError> {
     let shown = if shows_all { list.len() } else { list.len().min(ENDED_SHOWN) };
     let mut table = Table::new(&["ended", "", "who", ">times", ">ago", "by", "why"]);
     for end in &list[..shown] {

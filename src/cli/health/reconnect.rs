@@ -1,13 +1,13 @@
 //! `reconnect`: how members find each other after a new internet address.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::api;
-use hypernode_base::text::output::Output;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::api;
+use hypernode_cli_support::text::output::Output;
 use hypernode_core::types::text::plain;
-use hypernode_node::documents::{ReconnectChange, ReconnectDocument};
+use hypernode_node::api_types::{ReconnectChange, ReconnectDocument};
 
 const PATH: &str = "/v1/reconnect";
 
@@ -41,10 +41,12 @@ pub(crate) struct Reconnect {
 impl Reconnect {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         if self.address.is_some() && !self.line {
-            return Err(Failure::usage("--address goes with --line"));
+            return Err(CommandError::usage("--address goes with --line"));
         }
         if self.line && !self.pasted.is_empty() {
-            return Err(Failure::usage("--line prints your own line; leave it out to paste one"));
+            return Err(CommandError::usage(
+                "--line prints your own line; leave it out to paste one",
+            ));
         }
 
         let change = ReconnectChange {

@@ -4,16 +4,16 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::period;
-use hypernode_base::text::output::{Output, escape_path, print_stderr};
-use hypernode_base::text::progress::Progress;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::period;
+use hypernode_cli_support::text::output::{Output, escape_path, print_stderr};
+use hypernode_cli_support::text::progress::Progress;
 use hypernode_core::report::judge::judge;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::text::plain;
-use hypernode_node::documents::StatusDocument;
+use hypernode_node::api_types::StatusDocument;
 use hypernode_node::engine::recording::{self, Difference, ReplayError};
 use hypernode_units::date::format_to_millisecond;
 use hypernode_units::duration::format_precise;
@@ -66,14 +66,14 @@ impl Replay {
         let (facts, at) = replay.facts().ok_or_else(|| {
             let message =
                 format!("there is no whole recording in {}", escape_path(&self.recording));
-            Failure::new(Exit::Missing, "recording", message)
+            CommandError::new(Exit::Missing, "recording", message)
                 .action("`hypernode run --record DIRECTORY` makes files such as 000001.recording")
         })?;
 
         let end = format_to_millisecond(at);
         // The first start of the core is always replayed. Only it can be later than --until.
         if self.until.is_some_and(|until| until < at) {
-            return Err(Failure::usage(format!("the recording begins later, at {end}")));
+            return Err(CommandError::usage(format!("the recording begins later, at {end}")));
         }
         let was_to_stop = self.until.is_some() || self.until_event.is_some();
         if was_to_stop && !has_stopped && replay.difference.is_none() {
@@ -126,18 +126,18 @@ fn describe_match(unchecked: u64) -> String {
 }
 
 fn describe_difference(
-    Difference { event, input, recorded, replayed, effect, .. }: &Difference,
+    Difference { event, input, recorded, replayed, output, .. }: &Difference,
 ) -> String {
     let recorded = recorded.join(", ");
     let replayed = replayed.join(", ");
     format!(
-        "event {event} differs, first in effect {effect}\n  event:    {}\n  recorded: {}\n  now:      {replayed}",
+        "event {event} differs, first in effect {output}\n  event:    {}\n  recorded: {}\n  now:      {replayed}",
         plain(input),
         plain(&recorded)
     )
 }
 
-fn unreadable(ReplayError(path, error): &ReplayError, events: u64) -> Failure {
+fn unreadable(ReplayError(path, error): &ReplayError, events: u64) -> CommandError {
     let (exit, action) = match error.kind() {
         ErrorKind::NotFound => (Exit::Missing, "name the directory of `run --record`".to_owned()),
         ErrorKind::PermissionDenied => {
@@ -148,7 +148,7 @@ fn unreadable(ReplayError(path, error): &ReplayError, events: u64) -> Failure {
         }
         _ => (Exit::Damaged, "copy it again, or use the version that has made it".to_owned()),
     };
-    Failure::new(exit, "recording", format!("cannot replay {}", escape_path(path)))
+    CommandError::new(exit, "recording", format!("cannot replay {}", escape_path(path)))
         .with_cause(error)
         .action(action)
 }

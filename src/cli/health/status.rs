@@ -4,19 +4,19 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::check::{Finding, Level, REASONS_WITH_OWN_LINES};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::api::{self, ApiClient};
-use hypernode_base::input::config::Layers;
-use hypernode_base::input::period;
-use hypernode_base::text::output::{Output, shorten_address};
-use hypernode_base::text::repeat::print_every_second;
-use hypernode_base::text::rules;
-use hypernode_base::text::seal::{describe_late, describe_missing_voters};
-use hypernode_base::text::style::Style;
-use hypernode_base::text::wrap::{COLUMNS, wrap};
+use hypernode_cli_support::check::{Finding, Level, REASONS_WITH_OWN_LINES};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::api::{self, ApiClient};
+use hypernode_cli_support::input::config::Layers;
+use hypernode_cli_support::input::period;
+use hypernode_cli_support::text::output::{Output, shorten_address};
+use hypernode_cli_support::text::repeat::print_every_second;
+use hypernode_cli_support::text::rules;
+use hypernode_cli_support::text::seal::{describe_late, describe_missing_voters};
+use hypernode_cli_support::text::style::Style;
+use hypernode_cli_support::text::wrap::{COLUMNS, wrap};
 use hypernode_core::contract::note::{ClockDistrust, Ruling};
 use hypernode_core::contract::status::{
     ClockStatus, ConflictStatus, EvidenceStatus, PeerCounts, SealStatus, Status, SyncStatus,
@@ -26,7 +26,7 @@ use hypernode_core::report::health::{Health, Verdict};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::name::{Name, title};
 use hypernode_core::types::text::plain;
-use hypernode_node::documents::{MemberNames, StatusDocument, TurnsDocument};
+use hypernode_node::api_types::{MemberNames, StatusDocument, TurnsDocument};
 use hypernode_node::host::clock::SystemClock;
 use hypernode_units::date;
 use hypernode_units::duration::{format_precise, words};
@@ -158,7 +158,7 @@ impl StatusCommand {
         let api = global.client()?;
         if self.follow {
             if self.watch || self.all || self.history || self.last.is_some() {
-                return Err(Failure::usage(
+                return Err(CommandError::usage(
                     "--follow excludes --watch, --all, --history and --last",
                 ));
             }
@@ -166,7 +166,7 @@ impl StatusCommand {
         }
         if self.history || self.last.is_some() {
             if self.watch {
-                return Err(Failure::usage("--history and --watch exclude each other"));
+                return Err(CommandError::usage("--history and --watch exclude each other"));
             }
             return history::show(&api, self.last, global.json, out.is_narrow() && !self.all, out);
         }
@@ -182,7 +182,7 @@ impl StatusCommand {
     }
 }
 
-fn follow(api: &ApiClient, json: bool, out: &mut Output) -> Failure {
+fn follow(api: &ApiClient, json: bool, out: &mut Output) -> CommandError {
     let mut last = None;
     let failure = api.follow_health(FOLLOW_SECONDS, false, |event| {
         if json {
@@ -202,7 +202,7 @@ fn render(
     api: &ApiClient,
     is_short: bool,
     out: &Output,
-) -> Result<(String, Exit), Failure> {
+) -> Result<(String, Exit), CommandError> {
     let text = api.fetch_text("/v1/status").map_err(|failure| match failure.exit() {
         Exit::Unreachable if failure.is_not_running() => failure.with_exit(Exit::NotRunning),
         _ => failure,
@@ -303,7 +303,7 @@ pub(super) fn add_status(lines: &mut Lines, answer: &StatusDocument) {
         // worth a line.
         let switch_height = answer.switch.as_ref().and_then(|switch| switch.height);
         if switch_height.is_some_and(|height| height.0 == 0) {
-            lines.add("records", &rules::describe_effects(rules, beats_ms), true);
+            lines.add("records", &rules::describe_outputs(rules, beats_ms), true);
         } else {
             lines.add("rules", &rules::describe(rules, beats_ms), true);
         }

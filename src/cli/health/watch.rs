@@ -3,18 +3,18 @@
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::api::{self, ApiClient};
-use hypernode_base::input::config::Layers;
-use hypernode_base::input::parent;
-use hypernode_base::input::period::{Deadline, parse_deadline};
-use hypernode_base::text::advice::START_WATCH_COMMAND;
-use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::api::{self, ApiClient};
+use hypernode_cli_support::input::config::Layers;
+use hypernode_cli_support::input::parent;
+use hypernode_cli_support::input::period::{Deadline, parse_deadline};
+use hypernode_cli_support::text::advice::START_WATCH_COMMAND;
+use hypernode_cli_support::text::output::{Output, print_stderr};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::name::title;
-use hypernode_node::documents::{WatchDocument, WatchOrder};
+use hypernode_node::api_types::{WatchDocument, WatchRequest};
 use hypernode_node::host::clock::sleep;
 use hypernode_services::alerts::sender::{self, Sender};
 use hypernode_services::rescue;
@@ -90,7 +90,7 @@ pub(crate) struct Watch {
 
 impl Watch {
     /// A watcher that sends alerts starts also with a damaged configuration, so that it can tell.
-    fn client(&self, global: &GlobalOptions) -> Result<ApiClient, Failure> {
+    fn client(&self, global: &GlobalOptions) -> Result<ApiClient, CommandError> {
         let failure = match global.client() {
             Ok(api) => return Ok(api),
             Err(failure) => failure,
@@ -110,24 +110,24 @@ impl Watch {
     }
 
     /// The command does one of several things, and would ignore the options of the others.
-    fn refuse_unused_options(&self) -> Result<(), Failure> {
+    fn refuse_unused_options(&self) -> Result<(), CommandError> {
         let watches =
             self.send || self.fallback || self.on_change.is_some() || self.remember.is_some();
         let tasks = [watches, self.tell, self.test, self.mute.is_some(), self.changes_settings()];
         if tasks.into_iter().filter(|is_asked| *is_asked).count() > 1 {
             if self.changes_settings() {
                 let message = "set contacts, the time zone and the name in a command of their own";
-                return Err(Failure::usage(message));
+                return Err(CommandError::usage(message));
             }
             if self.mute.is_some() && self.test {
-                return Err(Failure::usage("--mute and --test exclude each other"));
+                return Err(CommandError::usage("--mute and --test exclude each other"));
             }
-            return Err(Failure::usage(
+            return Err(CommandError::usage(
                 "--mute, --test and --tell each need a command of their own",
             ));
         }
         if self.check_program && self.on_change.is_none() && !self.tell {
-            return Err(Failure::usage("--check-program goes with --on-change or --tell"));
+            return Err(CommandError::usage("--check-program goes with --on-change or --tell"));
         }
         Ok(())
     }
@@ -219,9 +219,11 @@ impl Watch {
 
     /// Runs as a child of the node. The node takes the end of our standard input for our exit, so
     /// we must keep it open, and give each of our children another.
-    fn become_fallback(&self, global: &GlobalOptions, api: &ApiClient) -> Result<(), Failure> {
+    fn become_fallback(&self, global: &GlobalOptions, api: &ApiClient) -> Result<(), CommandError> {
         if self.on_change.is_some() || global.json {
-            return Err(Failure::usage("--fallback goes only with --config, --api or --remember"));
+            return Err(CommandError::usage(
+                "--fallback goes only with --config, --api or --remember",
+            ));
         }
         api.require_local()?;
         if global.api.is_none() {
@@ -239,7 +241,7 @@ fn parse_mute_time(text: &str) -> Result<Deadline, String> {
 fn mute(api: &ApiClient, time: Deadline, json: bool, out: &mut Output) -> CommandResult {
     let seconds = time.at.map_or(now().saturating_add(time.delay.as_secs()), |at| at.0 / 1000);
     let until = Timestamp::from_secs(seconds.min(MUTE_UNTIL_UNIX_MAX));
-    let order = WatchOrder { mute_until: Some(until), ..WatchOrder::default() };
+    let order = WatchRequest { mute_until: Some(until), ..WatchRequest::default() };
     let text = api.post("/v1/watch", &order)?;
     if json {
         out.line(text)?;
@@ -260,7 +262,7 @@ fn request_test_alert(api: &ApiClient, json: bool, out: &mut Output) -> CommandR
     let WatchDocument { contact, mut watchers, .. } = api.fetch_json("/v1/watch")?;
     let Some(contact) = contact else {
         let message = "nobody knows where to write to you";
-        return Err(Failure::new(Exit::Configuration, "no_contact", message)
+        return Err(CommandError::new(Exit::Configuration, "no_contact", message)
             .action("set a contact on the page, or with `hypernode watch --contact -`"));
     };
 
@@ -273,26 +275,26 @@ fn request_test_alert(api: &ApiClient, json: bool, out: &mut Output) -> CommandR
         if !is_sending {
             let message = "only this board may write to your contact, and it sends no messages";
             return Err(
-                Failure::new(Exit::Later, "no_watcher", message).action(START_WATCH_COMMAND)
+                CommandError::new(Exit::Later, "no_watcher", message).action(START_WATCH_COMMAND)
             );
         }
         watchers = vec![own.clone()];
     }
     if watchers.is_empty() && status.ledger.is_some() {
         let message = "no reader watches this board";
-        return Err(Failure::new(Exit::Later, "no_watcher", message)
+        return Err(CommandError::new(Exit::Later, "no_watcher", message)
             .action("readers watch it while it is registered; `hypernode status` says more"));
     }
     if watchers.is_empty() {
         let message = "no connected member can send messages to your contact";
-        return Err(Failure::new(Exit::Later, "no_watcher", message).action(
+        return Err(CommandError::new(Exit::Later, "no_watcher", message).action(
             "try again in a minute. A friend's node sends for you once that friend has set a contact too, \
              or with the package after `sudo systemctl enable --now hypernode-watch`",
         ));
     }
 
     let begun = now();
-    let order = WatchOrder { test: true, ..WatchOrder::default() };
+    let order = WatchRequest { test: true, ..WatchRequest::default() };
     let mut text = api.post("/v1/watch", &order)?;
     let who = watchers.join(", ");
     let seconds = POLL_INTERVAL.as_secs() * u64::from(TEST_ALERT_POLLS_MAX);
@@ -317,7 +319,7 @@ fn request_test_alert(api: &ApiClient, json: bool, out: &mut Output) -> CommandR
     }
 
     let message = format!("{who} could not send a message to {contact}");
-    Err(Failure::new(Exit::Failed, "not_sent", message).action(match status.ledger {
+    Err(CommandError::new(Exit::Failed, "not_sent", message).action(match status.ledger {
         Some(_) => "look at the contact; `hypernode status` says whether the readers can send there",
         None => "look at the contact; on the boards of these members `journalctl -u hypernode-watch` says why",
     }))

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
 use hypernode_node::archive::object_store::ObjectStore;
 use hypernode_node::archive::objects::HEAD_OBJECT_NAME;
 use hypernode_node::archive::s3::Bucket;
@@ -15,7 +15,7 @@ const DEFAULT_S3_REGION: &str = "us-east-1";
     clippy::disallowed_methods,
     reason = "a secret must not stand on a command line, where all users see it"
 )]
-pub(crate) fn parse(url: &str, endpoint: Option<String>) -> Result<ObjectStore, Failure> {
+pub(crate) fn parse(url: &str, endpoint: Option<String>) -> Result<ObjectStore, CommandError> {
     parse_with_env(url, endpoint, &|name| std::env::var(name).ok())
 }
 
@@ -23,7 +23,7 @@ fn parse_with_env(
     url: &str,
     endpoint: Option<String>,
     environment: &dyn Fn(&str) -> Option<String>,
-) -> Result<ObjectStore, Failure> {
+) -> Result<ObjectStore, CommandError> {
     // A stored archive may lie in a directory with blanks or a CR around its name.
     let url = if has_head(url) && !has_head(url.trim()) { url } else { url.trim() };
 
@@ -53,15 +53,15 @@ fn has_head(dir: &str) -> bool {
     Path::new(dir).join(HEAD_OBJECT_NAME).is_file()
 }
 
-fn location_failure() -> Failure {
-    Failure::usage("an archive is in a directory, or at s3://BUCKET/PREFIX")
+fn location_failure() -> CommandError {
+    CommandError::usage("an archive is in a directory, or at s3://BUCKET/PREFIX")
 }
 
 fn parse_bucket(
     path: &str,
     endpoint: Option<String>,
     environment: &dyn Fn(&str) -> Option<String>,
-) -> Result<Bucket, Failure> {
+) -> Result<Bucket, CommandError> {
     let first = |names: &[&str]| {
         names
             .iter()
@@ -71,25 +71,29 @@ fn parse_bucket(
     };
     let secret = |name: &str| {
         first(&[name]).ok_or_else(|| {
-            Failure::new(Exit::Configuration, "configuration", format!("{name} is not set"))
+            CommandError::new(Exit::Configuration, "configuration", format!("{name} is not set"))
                 .action("set it in the environment; sudo passes it on only with -E")
         })
     };
 
     let parts: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
     let Some((name, prefix)) = parts.split_first().filter(|(name, _)| is_word(name)) else {
-        return Err(Failure::usage("s3:// is followed by the name of a bucket: letters, digits, and . - _")
+        return Err(CommandError::usage("s3:// is followed by the name of a bucket: letters, digits, and . - _")
             .action("a server goes to --endpoint, and its keys into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"));
     };
     if parts.iter().any(|part| matches!(*part, "." | "..")) {
-        return Err(Failure::usage("a prefix has no . or .. between its slashes"));
+        return Err(CommandError::usage("a prefix has no . or .. between its slashes"));
     }
 
     let region =
         first(&["AWS_REGION", "AWS_DEFAULT_REGION"]).unwrap_or(DEFAULT_S3_REGION.to_owned());
     if !is_word(&region) {
-        return Err(Failure::new(Exit::Configuration, "configuration", "AWS_REGION is no region")
-            .action(format!("write one such as {DEFAULT_S3_REGION}")));
+        return Err(CommandError::new(
+            Exit::Configuration,
+            "configuration",
+            "AWS_REGION is no region",
+        )
+        .action(format!("write one such as {DEFAULT_S3_REGION}")));
     }
 
     Ok(Bucket {
@@ -109,14 +113,14 @@ fn parse_bucket(
 }
 
 /// An endpoint without its last slash. One without a scheme gets `https`.
-fn normalize_endpoint(text: &str) -> Result<String, Failure> {
+fn normalize_endpoint(text: &str) -> Result<String, CommandError> {
     let (scheme, rest) = text.trim().split_once("://").unwrap_or(("https", text.trim()));
     let scheme = scheme.to_ascii_lowercase();
     let rest = rest.trim_end_matches('/');
     let is_plain =
         rest.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_:[]/".contains(&byte));
     if !["http", "https"].contains(&scheme.as_str()) || !is_plain || rest.is_empty() {
-        return Err(Failure::usage(
+        return Err(CommandError::usage(
             "an endpoint is such as https://s3.example.org or http://192.168.1.5:9000, without keys",
         ));
     }

@@ -5,8 +5,8 @@
 
 use std::io::{self, BufRead, IsTerminal, Read};
 
-use hypernode_base::failure::Failure;
-use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::text::output::{Output, print_stderr};
 use hypernode_core::types::contact::Contact;
 use hypernode_node::settings::contact::parse_contact;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -17,7 +17,10 @@ const LINE_BYTES_MAX: u64 = 4096;
 const QUESTION: &str = "Where do you want your alerts? Give a mail address, or a page such as https://ntfy.sh/a-long-name";
 
 /// The value of an option, where `-` stands for a line of standard input.
-pub(crate) fn read_option(option: &str, value: Option<&str>) -> Result<Option<String>, Failure> {
+pub(crate) fn read_option(
+    option: &str,
+    value: Option<&str>,
+) -> Result<Option<String>, CommandError> {
     if value != Some("-") {
         return Ok(value.map(str::to_owned));
     }
@@ -28,13 +31,15 @@ pub(crate) fn read_option(option: &str, value: Option<&str>) -> Result<Option<St
     // An empty value would delete the contact.
     match read_line(io::stdin().lock()) {
         Some(line) => Ok(Some(line)),
-        None => Err(Failure::usage(format!("{option} - has got no address on standard input"))
-            .action("nothing is changed; type or pipe in one line")),
+        None => {
+            Err(CommandError::usage(format!("{option} - has got no address on standard input"))
+                .action("nothing is changed; type or pipe in one line"))
+        }
     }
 }
 
 /// Asks a person at a terminal. Returns `None` if there is none, or if the person wants no alerts.
-pub(crate) fn ask(out: &mut Output) -> Result<Option<Contact>, Failure> {
+pub(crate) fn ask(out: &mut Output) -> Result<Option<Contact>, CommandError> {
     let stdin = io::stdin();
     if !stdin.is_terminal() || !out.is_terminal() {
         return Ok(None);

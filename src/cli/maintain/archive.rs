@@ -4,11 +4,11 @@
 use std::io::{self, ErrorKind};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::text::output::{Output, print_stderr};
-use hypernode_base::text::progress::Progress;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::text::output::{Output, print_stderr};
+use hypernode_cli_support::text::progress::Progress;
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_node::archive::disks;
 use hypernode_node::archive::object_store::ObjectStore;
@@ -133,7 +133,7 @@ impl Push {
             Ok(size) if self.object_kib <= OBJECT_KIB_MAX => size,
             _ => {
                 let message = format!("--object-kib: 1 to {OBJECT_KIB_MAX} are possible");
-                return Err(Failure::usage(message));
+                return Err(CommandError::usage(message));
             }
         };
 
@@ -150,7 +150,7 @@ impl Push {
         // An error is ignored here, because `record_end` will fail too and is reported.
         let _ = ArchiveState::record_start(data_dir, unix_seconds());
         let pushed = store.and_then(|store| push(&node, url, &store, size * 1024));
-        let error = pushed.as_ref().err().map(Failure::message);
+        let error = pushed.as_ref().err().map(CommandError::message);
         warn_if_unwritten(
             "the result of this push",
             ArchiveState::record_end(data_dir, unix_seconds(), error),
@@ -182,7 +182,7 @@ fn push(
     url: &str,
     place: &ObjectStore,
     segment_bytes: usize,
-) -> Result<Pushed, Failure> {
+) -> Result<Pushed, CommandError> {
     let data_dir = &node.config.data_dir;
     let pushed = node.with_database_snapshot(url, |database, source| {
         if let ObjectStore::Directory(dir) = place {
@@ -199,7 +199,7 @@ fn push(
     Ok(pushed)
 }
 
-fn print(url: &str, pushed: &Pushed, out: &mut Output) -> Result<(), Failure> {
+fn print(url: &str, pushed: &Pushed, out: &mut Output) -> Result<(), CommandError> {
     let Pushed { seal, height, objects_sent, bytes_sent, pruned_before, .. } = *pushed;
     let objects = format_count(objects_sent as u64, "object");
     let size = format_bytes(bytes_sent);
@@ -216,12 +216,12 @@ fn print(url: &str, pushed: &Pushed, out: &mut Output) -> Result<(), Failure> {
     Ok(())
 }
 
-fn require_snapshots(url: &str, missing_snapshots: &[String]) -> Result<(), Failure> {
+fn require_snapshots(url: &str, missing_snapshots: &[String]) -> Result<(), CommandError> {
     if missing_snapshots.is_empty() {
         return Ok(());
     }
     let message = format!("{url} {}", describe_missing_snapshots(missing_snapshots));
-    Err(Failure::new(Exit::Damaged, "snapshot_missing", message)
+    Err(CommandError::new(Exit::Damaged, "snapshot_missing", message)
         .action(format!("push again {SNAPSHOT_ADVICE}")))
 }
 

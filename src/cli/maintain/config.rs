@@ -6,12 +6,12 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::input::config::fault::{Fault, Source};
-use hypernode_base::input::config::{FILE, Layers};
-use hypernode_base::text::output::{Output, escape_path, print_stderr};
-use hypernode_base::text::table::Table;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::config::error::{ConfigError, Source};
+use hypernode_cli_support::input::config::{FILE, Layers};
+use hypernode_cli_support::text::output::{Output, escape_path, print_stderr};
+use hypernode_cli_support::text::table::Table;
 use hypernode_node::settings::SettingKey;
 use hypernode_services::change::last_good::LastGood;
 use hypernode_services::change::last_good::review::{self, Review};
@@ -82,9 +82,9 @@ struct ShownConfig<'a> {
 }
 
 /// What the node does about files that are damaged, have vanished or have lost their end.
-struct Objection {
+struct DamageResponse {
     config: PathBuf,
-    failure: Failure,
+    failure: CommandError,
     /// The settings with which it runs all the same. `None` if it waits for its owner.
     in_force: Option<Layers>,
 }
@@ -134,9 +134,9 @@ impl Config {
     }
 }
 
-impl Objection {
+impl DamageResponse {
     /// Compares the files with the copy from the node's last start, as its next start will.
-    fn find(file: Option<&Path>) -> Option<Objection> {
+    fn find(file: Option<&Path>) -> Option<DamageResponse> {
         let config = rescue::main_file(file).filter(|config| LastGood::exists(config))?;
         let closed_copy = LastGood::paths(&config).into_iter().find(|copy| {
             File::open(copy).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
@@ -152,7 +152,7 @@ impl Objection {
         let finding = finding?;
         let is_unusable = matches!(finding, review::Finding::Unusable(_));
         let in_force = if is_unusable { None } else { Some(layers) };
-        Some(Objection { config, failure: finding.to_failure(), in_force })
+        Some(DamageResponse { config, failure: finding.to_failure(), in_force })
     }
 
     /// The value that the node takes from its copy, if the files have another one.
@@ -162,7 +162,7 @@ impl Objection {
     }
 
     fn into_finding(self) -> Finding {
-        let Objection { config, failure, .. } = self;
+        let DamageResponse { config, failure, .. } = self;
         Finding {
             origin: Origin { source: "file", file: Some(config), line: None, variable: None },
             key: None,
@@ -174,7 +174,7 @@ impl Objection {
 
 fn show(out: &mut Output, json: bool, file: Option<&Path>) -> CommandResult {
     let layers = Layers::read(file)?;
-    let objection = Objection::find(file);
+    let objection = DamageResponse::find(file);
     let problem = objection.as_ref().map(|objection| objection.failure.message_and_advice());
     let kept_value = |key| objection.as_ref()?.kept_value(key, &layers);
 
@@ -225,12 +225,13 @@ fn check(out: &mut Output, json: bool, file: Option<&Path>) -> CommandResult {
     let layers = Layers::read_leniently(file)?;
     let faults = layers.faults();
     // A mistake in a line is also what the node objects to.
-    let objection = if faults.is_empty() { Objection::find(file) } else { None };
+    let objection = if faults.is_empty() { DamageResponse::find(file) } else { None };
     let valid = faults.is_empty() && objection.is_none();
     let exit = if valid { Exit::Done } else { Exit::Configuration };
 
     if json {
-        let errors = faults.into_iter().map(finding).chain(objection.map(Objection::into_finding));
+        let errors =
+            faults.into_iter().map(finding).chain(objection.map(DamageResponse::into_finding));
         let file = layers.file.as_deref();
         let files = layers.raw.files();
         let verdict = Verdict { file, files, valid, errors: errors.collect() };
@@ -242,7 +243,7 @@ fn check(out: &mut Output, json: bool, file: Option<&Path>) -> CommandResult {
     for fault in &faults {
         out.line(format_args!("{}: {error}: {}; {}", fault.source, fault.message(), fault.action))?;
     }
-    if let Some(Objection { failure, .. }) = objection {
+    if let Some(DamageResponse { failure, .. }) = objection {
         out.line(format_args!("{error}: {}", failure.message_and_advice()))?;
     }
     if !valid {
@@ -258,7 +259,7 @@ fn check(out: &mut Output, json: bool, file: Option<&Path>) -> CommandResult {
     Ok(exit)
 }
 
-fn finding(fault: Fault) -> Finding {
+fn finding(fault: ConfigError) -> Finding {
     let origin = origin(Some(&fault.source));
     Finding { origin, key: fault.key, message: fault.why, action: fault.action }
 }
@@ -279,7 +280,7 @@ fn origin(read_from: Option<&Source>) -> Origin {
 
 #[cfg(test)]
 mod tests {
-    use hypernode_base::input::config::raw::Raw;
+    use hypernode_cli_support::input::config::raw::Raw;
     use hypernode_node::settings::SettingKey;
 
     use super::*;

@@ -5,14 +5,14 @@ use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::config::Layers;
-use hypernode_base::input::file;
-use hypernode_base::text::output::{Output, escape_path, print_stderr};
-use hypernode_base::text::progress::Progress;
-use hypernode_base::text::table::Table;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::config::Layers;
+use hypernode_cli_support::input::file;
+use hypernode_cli_support::text::output::{Output, escape_path, print_stderr};
+use hypernode_cli_support::text::progress::Progress;
+use hypernode_cli_support::text::table::Table;
 use hypernode_core::contract::tables;
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::clock::Height;
@@ -20,7 +20,7 @@ use hypernode_core::types::hash::Hash;
 use hypernode_node::archive::disks;
 use hypernode_node::archive::file::{export, import};
 use hypernode_node::disk::draft::Draft;
-use hypernode_node::disk::lmdb::{Depth, Flaw, Flaws, Inspection, StoreError, inspect};
+use hypernode_node::disk::lmdb::{DamageFinding, Depth, Flaws, Inspection, StoreError, inspect};
 use hypernode_node::driver::RunError;
 use hypernode_units::number::format_bytes;
 use serde::Serialize;
@@ -193,11 +193,11 @@ impl InspectedDb {
         config: Option<&Path>,
         data_dir: Option<PathBuf>,
         depth: Depth,
-    ) -> Result<InspectedDb, Failure> {
+    ) -> Result<InspectedDb, CommandError> {
         let (dir, network) = match (config, data_dir) {
             (Some(_), Some(_)) => {
                 let message = "--config and --data-dir exclude each other";
-                return Err(Failure::usage(message).action("name one of them"));
+                return Err(CommandError::usage(message).action("name one of them"));
             }
             (None, Some(dir)) => (dir, None),
             (config, None) => {
@@ -209,7 +209,9 @@ impl InspectedDb {
         if dir.is_file() || !file::exists(&dir.join("chain/data.mdb"))? {
             let message = format!("there is no database in {}", dir.display());
             let action = missing_database_advice(&dir);
-            return Err(Failure::new(Exit::Missing, "database_missing", message).action(action));
+            return Err(
+                CommandError::new(Exit::Missing, "database_missing", message).action(action)
+            );
         }
 
         let mut progress = Progress::new();
@@ -251,8 +253,11 @@ impl InspectedDb {
     fn verdict(self) -> Verdict {
         let InspectedDb { dir, inspection: found } = self;
         let Flaws { kept, count } = found.flaws;
-        let errors =
-            kept.into_iter().map(|Flaw { table, key, why }| Finding { table, key, message: why });
+        let errors = kept.into_iter().map(|DamageFinding { table, key, why }| Finding {
+            table,
+            key,
+            message: why,
+        });
         Verdict {
             dir,
             network: found.network,
@@ -265,7 +270,7 @@ impl InspectedDb {
         }
     }
 
-    fn print_check(self, out: &mut Output) -> Result<(), Failure> {
+    fn print_check(self, out: &mut Output) -> Result<(), CommandError> {
         let error = out.style().bad("error");
         let verdict = self.verdict();
         let dir = verdict.dir.display();
@@ -315,7 +320,7 @@ fn missing_database_advice(dir: &Path) -> &'static str {
     }
 }
 
-fn print(report: &DatabaseReport, out: &mut Output) -> Result<(), Failure> {
+fn print(report: &DatabaseReport, out: &mut Output) -> Result<(), CommandError> {
     let mut table = Table::new(&["table", ">entries", ">bytes"]);
     for Row { table: name, entries, bytes } in &report.tables {
         table.add_row(vec![(*name).to_owned(), entries.to_string(), bytes.to_string()]);
@@ -354,14 +359,15 @@ fn mebibytes(bytes: u64) -> String {
     format!("{}.{:02} MiB", bytes >> 20, ((bytes & 0xf_ffff) * 100) >> 20)
 }
 
-fn store_failure(error: StoreError) -> Failure {
+fn store_failure(error: StoreError) -> CommandError {
     let action = match error {
         StoreError::Locked { .. } => {
             "stop the node first; while it runs, ask it with `hypernode status`"
         }
         _ => error.action(),
     };
-    Failure::from_run_error("the database cannot be read", &RunError::Store(error)).action(action)
+    CommandError::from_run_error("the database cannot be read", &RunError::Store(error))
+        .action(action)
 }
 
 impl Export {
@@ -373,7 +379,7 @@ impl Export {
             } else {
                 "an export is not for a terminal"
             };
-            return Err(Failure::usage(why).action("name a file: hypernode db export FILE"));
+            return Err(CommandError::usage(why).action("name a file: hypernode db export FILE"));
         }
 
         let node = Node::read(global.config())?;
@@ -384,7 +390,7 @@ impl Export {
                 "--private needs the key, and there is no {}",
                 escape_path(&node.config.key)
             );
-            return Err(Failure::new(Exit::Missing, "file_missing", message)
+            return Err(CommandError::new(Exit::Missing, "file_missing", message)
                 .action("put the key back, or leave out --private"));
         }
 
@@ -447,10 +453,10 @@ impl Import {
     fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let path = self.file.as_deref();
         if path.is_none() && io::stdin().is_terminal() {
-            return Err(Failure::usage("name a file: hypernode db import FILE"));
+            return Err(CommandError::usage("name a file: hypernode db import FILE"));
         }
         if path.is_some_and(Path::is_dir) {
-            return Err(Failure::usage("that is a directory")
+            return Err(CommandError::usage("that is a directory")
                 .action("an archive is for `hypernode archive restore`"));
         }
 

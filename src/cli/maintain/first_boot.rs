@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::text::output::{Output, print_stderr};
 use hypernode_services::first_boot::{Preseed, join};
 
 /// The file that Raspberry Pi Imager writes.
@@ -32,7 +32,7 @@ pub(crate) struct FirstBoot {
 impl FirstBoot {
     pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         if self.join && self.check {
-            return Err(Failure::usage("--check and --join exclude each other"));
+            return Err(CommandError::usage("--check and --join exclude each other"));
         }
         if self.join {
             return join::run(&self.file, |text| out.text(text));
@@ -54,6 +54,6 @@ impl FirstBoot {
         }
         let message = format!("not all of {} is right", self.file.display());
         let action = "correct it, and start the board again";
-        Err(Failure::new(Exit::Configuration, "first_boot", message).action(action))
+        Err(CommandError::new(Exit::Configuration, "first_boot", message).action(action))
     }
 }

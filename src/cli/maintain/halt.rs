@@ -3,16 +3,16 @@
 use std::path::Path;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::config::Layers;
-use hypernode_base::input::{api, file};
-use hypernode_base::text::output::Output;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::config::Layers;
+use hypernode_cli_support::input::{api, file};
+use hypernode_cli_support::text::output::Output;
 use hypernode_core::finality::halt;
 use hypernode_core::types::checkpoint::Checkpoint;
-use hypernode_node::disk::lmdb::{ReadOnlyStore, Store, StoreError, StoreReader};
-use hypernode_node::documents::{Document, Evidence, HaltDocument};
+use hypernode_node::api_types::{Document, Evidence, HaltDocument};
+use hypernode_node::disk::lmdb::{ReadOnlyStore, Store, StoreError, StoreView};
 use hypernode_node::driver::RunError;
 use hypernode_node::host::clock::SystemClock;
 use hypernode_node::settings::Settings;
@@ -112,7 +112,7 @@ impl Clear {
     }
 }
 
-fn print(evidence: &Evidence, out: &mut Output) -> Result<(), Failure> {
+fn print(evidence: &Evidence, out: &mut Output) -> Result<(), CommandError> {
     out.line(format_args!("halted: {} ({})", evidence.message, evidence.code))?;
     let ago = words(SystemClock::start().now().wall.since(evidence.at));
     out.line(format_args!("{:<12} {}, {ago} ago", "at", format_to_second(evidence.at)))?;
@@ -148,17 +148,17 @@ fn describe_checkpoint(name: &str, checkpoint: &Checkpoint) -> String {
 }
 
 /// The node's data directory, if it has a database.
-fn data_dir(config: &Settings) -> Result<&Path, Failure> {
+fn data_dir(config: &Settings) -> Result<&Path, CommandError> {
     let dir = config.data_dir.join("chain");
     if !file::exists(&dir.join("data.mdb"))? {
         let message = format!("there is no database in {}", dir.display());
-        return Err(Failure::new(Exit::Missing, "database_missing", message)
+        return Err(CommandError::new(Exit::Missing, "database_missing", message)
             .action("name the configuration of the node with --config"));
     }
     Ok(&config.data_dir)
 }
 
-fn read_halt_document(reader: StoreReader<'_>) -> Result<HaltDocument, Failure> {
+fn read_halt_document(reader: StoreView<'_>) -> Result<HaltDocument, CommandError> {
     let document = match halt::Halt::open(&reader) {
         Ok(halt) => HaltDocument::new(halt.record()),
         Err(_) => HaltDocument::unreadable(),
@@ -172,6 +172,6 @@ fn to_json(document: &HaltDocument) -> String {
     String::from_utf8_lossy(&text).trim_end().to_owned()
 }
 
-fn store_failure(error: StoreError) -> Failure {
-    Failure::from_run_error("the database cannot be used", &RunError::Store(error))
+fn store_failure(error: StoreError) -> CommandError {
+    CommandError::from_run_error("the database cannot be used", &RunError::Store(error))
 }

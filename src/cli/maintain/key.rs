@@ -4,12 +4,12 @@ use std::io;
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::config::Layers;
-use hypernode_base::input::{file, network_file, secret};
-use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::config::Layers;
+use hypernode_cli_support::input::{file, network_file, secret};
+use hypernode_cli_support::text::output::{Output, print_stderr};
 use hypernode_core::types::address::Address;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
@@ -139,7 +139,7 @@ impl Key {
             }
             Action::Export(Export { secret: false, .. }) => {
                 let message = "whoever reads an exported key can sign as this node";
-                return Err(Failure::usage(message)
+                return Err(CommandError::usage(message)
                     .action("say --secret when you want it, and run it on one machine at a time"));
             }
             Action::Cold(cold) => return cold.run(global, out),

@@ -4,11 +4,11 @@
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::config::{CONFIG_FILE_NAME, Layers};
-use hypernode_base::text::output::{Output, print_stderr, shell_quote};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::config::{CONFIG_FILE_NAME, Layers};
+use hypernode_cli_support::text::output::{Output, print_stderr, shell_quote};
 use hypernode_node::settings::SettingKey;
 use hypernode_services::migrate::chain::{self, Export};
 use hypernode_services::migrate::{Migration, find_old_file, migrate, network};
@@ -27,8 +27,12 @@ impl Migrate {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let layers = Layers::read(global.config())?;
         if layers.raw.files().is_empty() && layers.raw.get(SettingKey::Network).is_none() {
-            return Err(Failure::new(Exit::Missing, "file_missing", "there is no configuration")
-                .action("name that of the old node with --config"));
+            return Err(CommandError::new(
+                Exit::Missing,
+                "file_missing",
+                "there is no configuration",
+            )
+            .action("name that of the old node with --config"));
         }
         let report = migrate(&layers)?;
         report.warnings.iter().for_each(|warning| print_stderr(format_args!("warning: {warning}")));
@@ -41,7 +45,7 @@ impl Migrate {
     }
 }
 
-fn print(report: &Migration, out: &mut Output) -> Result<(), Failure> {
+fn print(report: &Migration, out: &mut Output) -> Result<(), CommandError> {
     let Migration { network, network_id, .. } = report;
     if !report.migrated {
         return out.line(format_args!("nothing to migrate: network {network}, id {network_id}"));
@@ -60,7 +64,7 @@ fn print(report: &Migration, out: &mut Output) -> Result<(), Failure> {
 
 /// Fails with the advice to migrate if the command would use files of format 1. Without this check
 /// it would report them as damaged.
-pub(crate) fn refuse_old_files(line: &CommandLine<'_>) -> Result<(), Failure> {
+pub(crate) fn refuse_old_files(line: &CommandLine<'_>) -> Result<(), CommandError> {
     let command = line.command_words();
     // The `--config` of `update` is another file.
     if matches!(command[..], ["db", "migrate"] | ["update", ..]) {
@@ -73,7 +77,7 @@ pub(crate) fn refuse_old_files(line: &CommandLine<'_>) -> Result<(), Failure> {
     let action = format!("stop the node, and run `hypernode db migrate --config {config}`");
     // For `check`, 2 says that something is critical.
     let exit = if command == ["check"] { Exit::Usage } else { Exit::Configuration };
-    let failure = Failure::new(exit, "old_format", message).action(action);
+    let failure = CommandError::new(exit, "old_format", message).action(action);
 
     // These commands read no file whose format has changed, so they only warn.
     if matches!(command[..], ["key", ..] | ["config", "show"]) {

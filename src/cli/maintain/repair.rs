@@ -4,16 +4,16 @@ use std::io::{self, BufRead, IsTerminal, Read};
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::file;
-use hypernode_base::text::output::{Output, escape_path, print_stderr};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::file;
+use hypernode_cli_support::text::output::{Output, escape_path, print_stderr};
 use hypernode_node::disk::json_file;
 use hypernode_node::http::login::PASSWORD_CHARS_MIN;
-use hypernode_services::first_boot::wish::WISH_BYTES_MAX;
-use hypernode_services::rescue::command::{ChosenWay, StoppedNode};
-use hypernode_services::rescue::{self, Way};
+use hypernode_services::first_boot::setup_request::WISH_BYTES_MAX;
+use hypernode_services::rescue::command::{ChosenAction, StoppedNode};
+use hypernode_services::rescue::{self, RepairAction};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use serde_json::json;
 
@@ -32,29 +32,31 @@ pub(crate) struct Repair {
 
     /// the repair to make, such as fetch-chain; without it, they are only listed
     #[argh(positional, arg_name = "repair", from_str_fn(parse_way))]
-    pub way: Option<Way>,
+    pub way: Option<RepairAction>,
 }
 
 impl Repair {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        if self.file.is_some() != matches!(self.way, Some(Way::Backup | Way::Download)) {
-            return Err(Failure::usage(
+        if self.file.is_some()
+            != matches!(self.way, Some(RepairAction::Backup | RepairAction::Download))
+        {
+            return Err(CommandError::usage(
                 "backup and download need --file, and no other repair takes it",
             ));
         }
         if self.yes && self.way.is_none() {
-            return Err(Failure::usage("--yes confirms a repair, and none is named")
+            return Err(CommandError::usage("--yes confirms a repair, and none is named")
                 .action("`hypernode repair` lists them"));
         }
         let config = rescue::main_file(global.config()).ok_or_else(|| {
-            Failure::new(Exit::Missing, "file_missing", "there is no node here")
+            CommandError::new(Exit::Missing, "file_missing", "there is no node here")
                 .action("name its directory with --config")
         })?;
 
         let node = StoppedNode::examine(&config)?;
         let Some(way) = self.way else { return show(&node, global, out) };
         let text = match &self.file {
-            Some(path) if way == Way::Download => download(&node, path)?,
+            Some(path) if way == RepairAction::Download => download(&node, path)?,
             path => self.repair(&node.choose(way)?, way, path.as_deref())?,
         };
         out.report(global.json, "repair", &json!({ "way": way }), &text)
@@ -62,10 +64,10 @@ impl Repair {
 
     fn repair(
         &self,
-        chosen: &ChosenWay<'_>,
-        way: Way,
+        chosen: &ChosenAction<'_>,
+        way: RepairAction,
         backup: Option<&Path>,
-    ) -> Result<String, Failure> {
+    ) -> Result<String, CommandError> {
         let mut opened = None;
         if let Some(path) = backup {
             let text = file::read_stored(path, WISH_BYTES_MAX, "backup file")?;
@@ -79,7 +81,7 @@ impl Repair {
         if !self.yes
             && let Some(warning) = warning
         {
-            return Err(Failure::new(Exit::Failed, "unconfirmed", warning)
+            return Err(CommandError::new(Exit::Failed, "unconfirmed", warning)
                 .action("nothing was changed. To go on, add --yes"));
         }
 
@@ -95,7 +97,12 @@ fn show(node: &StoppedNode<'_>, global: &GlobalOptions, out: &mut Output) -> Com
     let trouble = match &document.trouble {
         Some(trouble) if !global.json => trouble,
         _ => {
-            return out.report(global.json, "rescue", &document, "No file of this node is damaged.");
+            return out.report(
+                global.json,
+                "rescue",
+                &document,
+                "No file of this node is damaged.",
+            );
         }
     };
 
@@ -103,7 +110,7 @@ fn show(node: &StoppedNode<'_>, global: &GlobalOptions, out: &mut Output) -> Com
     out.line(format_args!("Details: {}", trouble.details))?;
     for offer in &trouble.ways {
         let word = json!(offer.way).as_str().unwrap_or_default().replace('_', "-");
-        let has_file = matches!(offer.way, Way::Backup | Way::Download);
+        let has_file = matches!(offer.way, RepairAction::Backup | RepairAction::Download);
         out.line("")?;
         let file = if has_file { " --file FILE" } else { "" };
         out.line(format_args!("{}: hypernode repair {word}{file}", offer.title))?;
@@ -112,16 +119,16 @@ fn show(node: &StoppedNode<'_>, global: &GlobalOptions, out: &mut Output) -> Com
     Ok(Exit::Done)
 }
 
-fn download(node: &StoppedNode<'_>, path: &Path) -> Result<String, Failure> {
+fn download(node: &StoppedNode<'_>, path: &Path) -> Result<String, CommandError> {
     file::check_creatable(path, "backup file")?;
     let password = read_password()?;
     if password.chars().count() < PASSWORD_CHARS_MIN {
         let message = format!("a password has at least {PASSWORD_CHARS_MIN} characters");
-        return Err(Failure::usage(message).action("choose another"));
+        return Err(CommandError::usage(message).action("choose another"));
     }
     // A mistyped password would lock the only copy of the key.
     if io::stdin().is_terminal() && read_password()? != password {
-        return Err(Failure::usage("the two passwords differ").action("try again"));
+        return Err(CommandError::usage("the two passwords differ").action("try again"));
     }
 
     file::create(path, &node.make_backup(&password)?, 0o600, "backup file")?;
@@ -129,7 +136,7 @@ fn download(node: &StoppedNode<'_>, path: &Path) -> Result<String, Failure> {
 }
 
 /// Reads one line of standard input. A terminal does not show it.
-fn read_password() -> Result<String, Failure> {
+fn read_password() -> Result<String, CommandError> {
     const PASSWORD_BYTES_MAX: u64 = 16 * 1024;
     let stdin = io::stdin();
     let mut line = String::new();
@@ -150,7 +157,7 @@ fn read_password() -> Result<String, Failure> {
     Ok(line.trim_end_matches(['\r', '\n']).to_owned())
 }
 
-fn parse_way(word: &str) -> Result<Way, String> {
+fn parse_way(word: &str) -> Result<RepairAction, String> {
     json_file::parse(json!(word.replace('-', "_")).to_string().as_bytes())
         .ok_or_else(|| format!("{word:?} is no repair: `hypernode repair` lists them"))
 }

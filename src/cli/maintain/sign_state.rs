@@ -7,18 +7,18 @@
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::input::config::Layers;
-use hypernode_base::input::sign_state::{mark_waiting, sign_state_failure};
-use hypernode_base::input::{file, secret};
-use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::config::Layers;
+use hypernode_cli_support::input::sign_state::{mark_waiting, sign_state_failure};
+use hypernode_cli_support::input::{file, secret};
+use hypernode_cli_support::text::output::{Output, print_stderr};
 use hypernode_core::report::signing::advice;
 use hypernode_core::types::clock::DAY_MS;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::sign::{self, ProtectionState, SignRecord, UnprovenReason, VoteRecord};
 use hypernode_node::disk::file_permissions;
-use hypernode_node::disk::sign_state_file::{Look, SignStateError, SignStateFile};
+use hypernode_node::disk::sign_state_file::{SignStateError, SignStateFile, SignStateSummary};
 use hypernode_node::host::clock::SystemClock;
 
 use confirm::Confirm;
@@ -27,7 +27,7 @@ use document::Document;
 mod confirm;
 pub mod document;
 
-pub use hypernode_base::input::sign_state::begin;
+pub use hypernode_cli_support::input::sign_state::begin;
 
 /// The most bytes that `import` reads. Real exports are far smaller.
 const IMPORT_BYTES_MAX: u64 = 64 * 1024;
@@ -147,7 +147,7 @@ impl SignState {
 fn export(out: &mut Output, retire: bool, config: Option<&Path>) -> CommandResult {
     let config = Layers::read(config)?.settings()?;
     let key = secret::read(&config.key)?.public();
-    let opened = SignStateFile::open_held(&config.sign_dir, config.network.id(), key);
+    let opened = SignStateFile::open_existing(&config.sign_dir, config.network.id(), key);
     let mut guard = opened.map_err(export_failure)?;
 
     let state = guard.state();
@@ -156,9 +156,8 @@ fn export(out: &mut Output, retire: bool, config: Option<&Path>) -> CommandResul
         // that was retired is complete, so retiring may be repeated.
         let is_retired_again = retire && reason == UnprovenReason::Retired;
         if !is_retired_again {
-            return Err(
-                Failure::new(Exit::Failed, "unproven", reason.to_string()).action(advice(reason))
-            );
+            return Err(CommandError::new(Exit::Failed, "unproven", reason.to_string())
+                .action(advice(reason)));
         }
     }
 
@@ -205,7 +204,7 @@ fn import(
     let mut guard = SignStateFile::open(&config.sign_dir, config.network.id(), key)
         .map_err(sign_state_failure)?;
     let merged = guard.state().try_merged(&brought).map_err(|error| {
-        Failure::new(Exit::Damaged, "signed_twice", "the two cannot be of one node")
+        CommandError::new(Exit::Damaged, "signed_twice", "the two cannot be of one node")
             .with_cause(&*error)
             .action("this key has signed twice: keep all its nodes down and find out which")
     })?;
@@ -220,13 +219,17 @@ fn import(
     };
     guard.record(SignRecord::Correction(state)).map_err(sign_state_failure)?;
 
-    let look = Look { network_id: config.network.id(), public_key: key, state: guard.state() };
+    let look =
+        SignStateSummary { network_id: config.network.id(), public_key: key, state: guard.state() };
     show(out, json, &look, &config.network)
 }
 
 /// An import never takes anything back, and a key never signs before its last signature. So a
 /// made-up signature far ahead would silence the key for good.
-fn refuse_future_signatures(state: &sign::SignState, network: &Network) -> Result<(), Failure> {
+fn refuse_future_signatures(
+    state: &sign::SignState,
+    network: &Network,
+) -> Result<(), CommandError> {
     let now = SystemClock::start().now().wall;
     // The network file does not say which rules hold. At the quickest pace of rules 2, each
     // millisecond has a block and its seal. Each round adds a round seal, and one more round is
@@ -256,20 +259,21 @@ fn refuse_future_signatures(state: &sign::SignState, network: &Network) -> Resul
     ))
 }
 
-fn bad_export(why: &str) -> Failure {
-    Failure::new(Exit::Damaged, "bad_export", format!("this is not to be imported: {why}"))
+fn bad_export(why: &str) -> CommandError {
+    CommandError::new(Exit::Damaged, "bad_export", format!("this is not to be imported: {why}"))
 }
 
 fn wait(out: &mut Output, json: bool, config: Option<&Path>) -> CommandResult {
     let config = Layers::read(config)?.settings()?;
     let key = secret::read(&config.key)?.public();
     let guard = mark_waiting(&config, key)?;
-    let look = Look { network_id: config.network.id(), public_key: key, state: guard.state() };
+    let look =
+        SignStateSummary { network_id: config.network.id(), public_key: key, state: guard.state() };
     show(out, json, &look, &config.network)
 }
 
-fn show(out: &mut Output, json: bool, look: &Look, network: &Network) -> CommandResult {
-    let Look { network_id, public_key, state } = look;
+fn show(out: &mut Output, json: bool, look: &SignStateSummary, network: &Network) -> CommandResult {
+    let SignStateSummary { network_id, public_key, state } = look;
     if json {
         let document = Document::new(network, *public_key, state).with_id(*network_id);
         out.line(document.to_json())?;
@@ -305,7 +309,7 @@ fn show(out: &mut Output, json: bool, look: &Look, network: &Network) -> Command
 
 /// An export takes the lock, and may write. `show` does neither, so it rescues the sign state from
 /// a disk that cannot be written.
-fn export_failure(error: SignStateError) -> Failure {
+fn export_failure(error: SignStateError) -> CommandError {
     match &error {
         SignStateError::Io { source, .. } if !file_permissions::is_denied(source) => sign_state_failure(error).action(
             "stop the node for good, and save the output of `hypernode sign-state show --json`: it writes nothing, and `import` takes it",

@@ -1,17 +1,17 @@
 //! `token new|accept|list|revoke`: the tokens with which programs use the node's HTTP port.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::api::{self, ApiClient};
-use hypernode_base::input::config::Layers;
-use hypernode_base::text::advice::NO_HTTP_PORT_ADVICE;
-use hypernode_base::text::output::{Output, print_stderr};
-use hypernode_base::text::table::Table;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::api::{self, ApiClient};
+use hypernode_cli_support::input::config::Layers;
+use hypernode_cli_support::text::advice::NO_HTTP_PORT_ADVICE;
+use hypernode_cli_support::text::output::{Output, print_stderr};
+use hypernode_cli_support::text::table::Table;
+use hypernode_node::api_types::{self, NewToken, TokenRequest, TokensDocument};
 use hypernode_node::disk::file_permissions;
 use hypernode_node::disk::tokens::{TokenError, TokenFile};
-use hypernode_node::documents::{self, NewToken, TokenOrder, TokensDocument};
 use hypernode_node::host::clock::SystemClock;
 use hypernode_node::settings::SettingKey;
 use hypernode_units::date;
@@ -124,10 +124,10 @@ impl New {
         store: &TokenStore,
         global: &GlobalOptions,
         out: &mut Output,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CommandError> {
         let New { name, write, write_data } = self;
         if *write && *write_data {
-            return Err(Failure::usage("--write and --write-data exclude each other")
+            return Err(CommandError::usage("--write and --write-data exclude each other")
                 .action("give --write-data, unless the token is to vote"));
         }
         if global.json {
@@ -159,7 +159,7 @@ impl New {
 
 impl TokenStore {
     /// Uses the API if the node is running, and the file otherwise.
-    pub(crate) fn via_api_or_file(global: &GlobalOptions) -> Result<TokenStore, Failure> {
+    pub(crate) fn via_api_or_file(global: &GlobalOptions) -> Result<TokenStore, CommandError> {
         let node = global.client()?;
         node.require_local()?;
         if global.api.is_none()
@@ -172,7 +172,7 @@ impl TokenStore {
     }
 
     /// All tokens, and the port.
-    pub(crate) fn list(&self) -> Result<TokensDocument, Failure> {
+    pub(crate) fn list(&self) -> Result<TokensDocument, CommandError> {
         match self {
             TokenStore::Node(api) => api.fetch_json("/v1/tokens"),
             TokenStore::File(tokens, layers) => {
@@ -190,15 +190,15 @@ impl TokenStore {
         name: &str,
         write: bool,
         write_data: bool,
-    ) -> Result<NewToken, Failure> {
+    ) -> Result<NewToken, CommandError> {
         let name = name.to_owned();
         match self {
             TokenStore::Node(api) => {
-                api::parse(&api.post("/v1/tokens", &TokenOrder::New { name, write, write_data })?)
+                api::parse(&api.post("/v1/tokens", &TokenRequest::New { name, write, write_data })?)
             }
             TokenStore::File(tokens, _) => {
                 let created = SystemClock::start().now().wall;
-                let known = documents::Token { name, write, write_data, created };
+                let known = api_types::Token { name, write, write_data, created };
                 Ok(NewToken {
                     token: tokens.add(known.clone()).map_err(|error| failure(&error))?,
                     known,
@@ -212,13 +212,13 @@ impl TokenStore {
         name: &str,
         hash: &str,
         write_data: bool,
-    ) -> Result<documents::Token, Failure> {
+    ) -> Result<api_types::Token, CommandError> {
         let name = name.to_owned();
         let created = SystemClock::start().now().wall;
-        let known = documents::Token { name: name.clone(), write: false, write_data, created };
+        let known = api_types::Token { name: name.clone(), write: false, write_data, created };
         match self {
             TokenStore::Node(api) => {
-                let order = TokenOrder::Accept { name, token: hash.to_owned(), write_data };
+                let order = TokenRequest::Accept { name, token: hash.to_owned(), write_data };
                 api.post("/v1/tokens", &order)?;
             }
             TokenStore::File(tokens, _) => {
@@ -228,10 +228,10 @@ impl TokenStore {
         Ok(known)
     }
 
-    pub(crate) fn revoke(&self, name: &str) -> Result<(), Failure> {
+    pub(crate) fn revoke(&self, name: &str) -> Result<(), CommandError> {
         match self {
             TokenStore::Node(api) => {
-                api.post("/v1/tokens", &TokenOrder::Revoke { name: name.to_owned() }).map(drop)
+                api.post("/v1/tokens", &TokenRequest::Revoke { name: name.to_owned() }).map(drop)
             }
             TokenStore::File(tokens, _) => {
                 tokens.revoke(name).map(drop).map_err(|error| failure(&error))
@@ -249,7 +249,7 @@ fn has_etcd_port(global: &GlobalOptions) -> bool {
         .unwrap_or(false)
 }
 
-fn rights(token: &documents::Token) -> &'static str {
+fn rights(token: &api_types::Token) -> &'static str {
     match (token.write, token.write_data) {
         (true, _) => "read and write, vote and invite",
         (false, true) => "read and write data",
@@ -257,7 +257,7 @@ fn rights(token: &documents::Token) -> &'static str {
     }
 }
 
-fn print(list: &TokensDocument, out: &mut Output) -> Result<(), Failure> {
+fn print(list: &TokensDocument, out: &mut Output) -> Result<(), CommandError> {
     if list.tokens.is_empty() {
         print_stderr("there are no tokens: `hypernode token new NAME` makes one");
         return Ok(());
@@ -275,7 +275,7 @@ fn print(list: &TokensDocument, out: &mut Output) -> Result<(), Failure> {
     out.table(&table)
 }
 
-fn failure(error: &TokenError) -> Failure {
+fn failure(error: &TokenError) -> CommandError {
     let exit = match error {
         TokenError::BadName | TokenError::BadHash => Exit::Usage,
         TokenError::Io(_, error) if file_permissions::is_denied(error) => Exit::Permission,
@@ -285,5 +285,5 @@ fn failure(error: &TokenError) -> Failure {
         | TokenError::Unknown(_)
         | TokenError::TooMany => Exit::Failed,
     };
-    Failure::new(exit, error.code(), error.to_string()).action(error.advice())
+    CommandError::new(exit, error.code(), error.to_string()).action(error.advice())
 }

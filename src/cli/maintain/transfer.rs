@@ -9,12 +9,12 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::input::config::Layers;
-use hypernode_base::input::file;
-use hypernode_base::text::output::{Output, escape_path, print_stderr};
-use hypernode_base::text::progress::Progress;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::config::Layers;
+use hypernode_cli_support::input::file;
+use hypernode_cli_support::text::output::{Output, escape_path, print_stderr};
+use hypernode_cli_support::text::progress::Progress;
 use hypernode_core::coin::restarts::with_stored_restarts;
 use hypernode_core::contract::snapshot::Snapshot as ProgramSnapshot;
 use hypernode_core::retention::export::ExportError;
@@ -57,7 +57,7 @@ pub(crate) struct Filled {
 
 impl Node {
     /// The node of `--config`, or the installed one.
-    pub(crate) fn read(config: Option<&Path>) -> Result<Node, Failure> {
+    pub(crate) fn read(config: Option<&Path>) -> Result<Node, CommandError> {
         let layers = Layers::read(config)?;
         let config = layers.settings()?;
         Ok(Node { retention: config.keep, config })
@@ -69,7 +69,7 @@ impl Node {
         &self,
         place: &str,
         work: impl FnOnce(ReadOnlyStore, &BackupSource<'_>) -> Result<T, ArchiveError>,
-    ) -> Result<T, Failure> {
+    ) -> Result<T, CommandError> {
         let Settings { network, data_dir, api_socket, .. } = &self.config;
         let fetch_part = |snapshot: &ProgramSnapshot, part, member| {
             let ProgramSnapshot { topic, height, .. } = snapshot;
@@ -87,11 +87,11 @@ impl Node {
         work(database, &source).map_err(|error| failure(place, error))
     }
 
-    fn database(&self) -> Result<ReadOnlyStore, Failure> {
+    fn database(&self) -> Result<ReadOnlyStore, CommandError> {
         let dir = &self.config.data_dir;
         if !file::exists(&dir.join("chain/data.mdb"))? {
             let message = format!("there is no database in {}", dir.display());
-            return Err(Failure::new(Exit::Missing, "database_missing", message)
+            return Err(CommandError::new(Exit::Missing, "database_missing", message)
                 .action("name the configuration of the node with --config"));
         }
         ReadOnlyStore::open(dir, self.config.network.id()).map_err(|error| match &error {
@@ -107,12 +107,12 @@ impl Node {
     }
 
     /// The node's public key, if it has a key file yet.
-    pub(crate) fn key(&self) -> Result<Option<PublicKey>, Failure> {
+    pub(crate) fn key(&self) -> Result<Option<PublicKey>, CommandError> {
         if !file::exists(&self.config.key)? {
             return Ok(None);
         }
         let key = key_file::read_key(&self.config.key).map_err(|error| {
-            Failure::from_run_error("the key cannot be read", &RunError::Key(error))
+            CommandError::from_run_error("the key cannot be read", &RunError::Key(error))
         })?;
         Ok(Some(key.public()))
     }
@@ -127,10 +127,10 @@ impl Node {
             &RestoreTarget<'_>,
             &mut dyn FnMut(Height, Height),
         ) -> Result<ImportOutcome, ArchiveError>,
-    ) -> Result<Filled, Failure> {
+    ) -> Result<Filled, CommandError> {
         let Settings { network, data_dir, sign_dir, .. } = &self.config;
         mount::check(sign_dir, data_dir).map_err(|error| {
-            Failure::from_run_error("nothing is imported", &RunError::Unmounted(error))
+            CommandError::from_run_error("nothing is imported", &RunError::Unmounted(error))
         })?;
 
         let target = RestoreTarget {
@@ -235,7 +235,7 @@ pub(crate) fn progress_printer(verb: &'static str) -> impl FnMut(Height, Height)
 }
 
 /// Converts an archive error into a failure with advice. `place` names the export or archive.
-pub(crate) fn failure(place: &str, error: ArchiveError) -> Failure {
+pub(crate) fn failure(place: &str, error: ArchiveError) -> CommandError {
     let refused = |code, why: String, action| unusable_backup_failure(place, code, &why, action);
 
     match error {
@@ -261,7 +261,7 @@ pub(crate) fn failure(place: &str, error: ArchiveError) -> Failure {
             "unpack it first: `zstd -d --long=31`",
         ),
         ArchiveError::NotEmpty => {
-            Failure::new(Exit::Failed, "exists", format!("{place} has other files"))
+            CommandError::new(Exit::Failed, "exists", format!("{place} has other files"))
                 .action("give the archive a directory of its own")
         }
         ArchiveError::NewerFormat => {
@@ -272,19 +272,19 @@ pub(crate) fn failure(place: &str, error: ArchiveError) -> Failure {
             format!("is of another network, {id}"),
             "each network needs its own; `hypernode network show` prints the id",
         ),
-        ArchiveError::Missing => Failure::new(
+        ArchiveError::Missing => CommandError::new(
             Exit::Missing,
             "archive_missing",
             format!("there is no archive in {place}"),
         )
         .action("name the place that `archive push` was given"),
         ArchiveError::Occupied => {
-            Failure::new(Exit::Failed, "exists", "the node has a database already")
+            CommandError::new(Exit::Failed, "exists", "the node has a database already")
                 .action("--replace puts the new one in its place, and keeps the old file")
         }
         ArchiveError::Io(error) => file_failure(place, &error),
         ArchiveError::Unreachable(why) => unreachable_failure(place, &why),
-        ArchiveError::HistoryChanged => Failure::new(
+        ArchiveError::HistoryChanged => CommandError::new(
             Exit::Later,
             "not_ready",
             "the node has pruned or fetched old blocks meanwhile",
@@ -301,7 +301,7 @@ pub(crate) fn failure(place: &str, error: ArchiveError) -> Failure {
             server_failure(place, status, &code, &message)
         }
         ArchiveError::NoCurl(error) => {
-            Failure::new(Exit::Failed, "curl_missing", "S3 needs the program curl")
+            CommandError::new(Exit::Failed, "curl_missing", "S3 needs the program curl")
                 .with_cause(&error)
                 .action("`sudo apt install curl`")
         }
@@ -309,26 +309,33 @@ pub(crate) fn failure(place: &str, error: ArchiveError) -> Failure {
 }
 
 /// The failure for a copy that cannot be used.
-fn unusable_backup_failure(place: &str, code: &'static str, why: &str, action: &str) -> Failure {
-    Failure::new(Exit::Damaged, code, format!("{place} {why}; nothing was changed")).action(action)
+fn unusable_backup_failure(
+    place: &str,
+    code: &'static str,
+    why: &str,
+    action: &str,
+) -> CommandError {
+    CommandError::new(Exit::Damaged, code, format!("{place} {why}; nothing was changed"))
+        .action(action)
 }
 
-fn program_running_failure(dir: &std::path::Path) -> Failure {
+fn program_running_failure(dir: &std::path::Path) -> CommandError {
     let message = format!("a program uses {}; nothing was changed", dir.display());
-    Failure::new(Exit::Later, "program_runs", message)
+    CommandError::new(Exit::Later, "program_runs", message)
         .action("stop it first, for example with `sudo systemctl stop hypernode-evm`")
 }
 
-fn unreachable_failure(place: &str, why: &str) -> Failure {
+fn unreachable_failure(place: &str, why: &str) -> CommandError {
     let action = if why.contains("wrong version number") {
         "this server speaks no TLS: write http:// before the endpoint"
     } else {
         "look at the endpoint, and give the same command again: a push goes on where it stopped"
     };
-    Failure::new(Exit::Unreachable, "archive_unreachable", format!("{place}: {why}")).action(action)
+    CommandError::new(Exit::Unreachable, "archive_unreachable", format!("{place}: {why}"))
+        .action(action)
 }
 
-fn unmounted_failure(place: &str, point: &Path, known_from: Option<PathBuf>) -> Failure {
+fn unmounted_failure(place: &str, point: &Path, known_from: Option<PathBuf>) -> CommandError {
     let otherwise = match known_from {
         Some(file) => {
             format!("if no disk belongs there any more, delete its line in {}", file.display())
@@ -338,7 +345,7 @@ fn unmounted_failure(place: &str, point: &Path, known_from: Option<PathBuf>) -> 
     };
     let message =
         format!("{place}: no disk is mounted at {}, so nothing was written", point.display());
-    Failure::new(Exit::Later, "archive_disk", message).action(format!("mount it; {otherwise}"))
+    CommandError::new(Exit::Later, "archive_disk", message).action(format!("mount it; {otherwise}"))
 }
 
 /// Guesses from its first bytes what a file is that is not an export. Returns a description and an
@@ -356,9 +363,9 @@ fn guess_file_type(start: &[u8]) -> (&'static str, &'static str) {
     }
 }
 
-fn file_failure(place: &str, error: &io::Error) -> Failure {
+fn file_failure(place: &str, error: &io::Error) -> CommandError {
     let failure =
-        |exit, code, action| Failure::new(exit, code, place).with_cause(error).action(action);
+        |exit, code, action| CommandError::new(exit, code, place).with_cause(error).action(action);
     match error.kind() {
         ErrorKind::BrokenPipe => {
             failure(Exit::Failed, "closed_pipe", "its reader has gone before the end")
@@ -382,7 +389,7 @@ fn file_failure(place: &str, error: &io::Error) -> Failure {
     }
 }
 
-fn export_failure(error: ExportError) -> Failure {
+fn export_failure(error: ExportError) -> CommandError {
     let (exit, code, action) = match error {
         ExportError::Incomplete => (
             Exit::Later,
@@ -397,10 +404,10 @@ fn export_failure(error: ExportError) -> Failure {
             (Exit::Damaged, "damaged", "stop the node, and run `hypernode db check`")
         }
     };
-    Failure::new(exit, code, error.to_string()).action(action)
+    CommandError::new(exit, code, error.to_string()).action(action)
 }
 
-fn server_failure(place: &str, status: u16, code: &str, message: &str) -> Failure {
+fn server_failure(place: &str, status: u16, code: &str, message: &str) -> CommandError {
     let (exit, action) = match (status, code) {
         (_, "NoSuchBucket") => (Exit::Missing, "look at the name of the bucket; a push makes none"),
         (_, "RequestTimeTooSkewed") => (Exit::Failed, "set the clock"),
@@ -413,7 +420,7 @@ fn server_failure(place: &str, status: u16, code: &str, message: &str) -> Failur
         ),
         _ => (Exit::Failed, "look at the endpoint: it must be that of the S3 interface"),
     };
-    Failure::new(
+    CommandError::new(
         exit,
         "archive_refused",
         format!("{place}: {}", s3::describe(status, code, message)),
@@ -421,8 +428,9 @@ fn server_failure(place: &str, status: u16, code: &str, message: &str) -> Failur
     .action(action)
 }
 
-fn store_failure(error: StoreError) -> Failure {
+fn store_failure(error: StoreError) -> CommandError {
     let is_running = matches!(error, StoreError::Locked { .. });
-    let failure = Failure::from_run_error("the database cannot be used", &RunError::Store(error));
+    let failure =
+        CommandError::from_run_error("the database cannot be used", &RunError::Store(error));
     if is_running { failure.action("stop the node first") } else { failure }
 }

@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::CommandResult;
-use hypernode_base::text::output::{Output, print_stderr, shell_quote};
+use hypernode_cli_support::error::CommandResult;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::text::output::{Output, print_stderr, shell_quote};
 use hypernode_services::update::memory::{Memory, Rejected};
 use hypernode_services::update::release::{Release, Urgency};
 use hypernode_services::update::settings::{Policy, Settings};

@@ -1,15 +1,15 @@
 //! `members`: who belongs to the network, and this node's votes on members and parameters.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::api::ApiClient;
-use hypernode_base::input::host_name::parse_name;
-use hypernode_base::text::output::Output;
-use hypernode_base::text::repeat::print_every_second;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::api::ApiClient;
+use hypernode_cli_support::input::host_name::parse_name;
+use hypernode_cli_support::text::output::Output;
+use hypernode_cli_support::text::repeat::print_every_second;
 use hypernode_core::types::name::Name;
-use hypernode_node::documents::{MemberOrder, WantedDecision};
+use hypernode_node::api_types::{MemberOrder, WantedDecision};
 
 use vote::VoteClient;
 
@@ -202,21 +202,21 @@ pub(crate) struct Upgrade {
 }
 
 impl Members {
-    fn refuse_unused_options(&self, path: &str) -> Result<(), Failure> {
+    fn refuse_unused_options(&self, path: &str) -> Result<(), CommandError> {
         // The path has a query only if one of these four options is given.
         if path != LIST_PATH && (self.member.is_some() || self.vote.is_some()) {
-            return Err(Failure::usage(
+            return Err(CommandError::usage(
                 "--search, --sort, --limit and --followed are for the list",
             ));
         }
 
         if let Some(member) = &self.member {
             if self.vote.is_some() {
-                return Err(Failure::usage(format!("{member:?} stands before the command"))
+                return Err(CommandError::usage(format!("{member:?} stands before the command"))
                     .action("name the member after it, as in `hypernode members drop NAME`"));
             }
             if self.watch {
-                return Err(Failure::usage("--watch is for the list, not for one member"));
+                return Err(CommandError::usage("--watch is for the list, not for one member"));
             }
         }
         Ok(())
@@ -231,7 +231,7 @@ impl Members {
 
         if self.hosts {
             if self.watch || global.json || self.member.is_some() || self.vote.is_some() {
-                return Err(Failure::usage(
+                return Err(CommandError::usage(
                     "--hosts stands alone; `members --json` has the same addresses",
                 ));
             }
@@ -256,7 +256,7 @@ impl Members {
         };
 
         if self.watch {
-            return Err(Failure::usage("--watch is for the list, not for votes"));
+            return Err(CommandError::usage("--watch is for the list, not for votes"));
         }
 
         let ballot = VoteClient { api: &api, json: global.json };
@@ -266,7 +266,7 @@ impl Members {
             Vote::Follow(follow) => return follow.run(&api, global.json, out),
             Vote::Leave(Leave { no }) => return ballot.leave(!no, out),
             Vote::Gone(_) if global.api.is_some() => {
-                return Err(Failure::usage(
+                return Err(CommandError::usage(
                     "this changes the node's network file: name the node with --config, not --api",
                 ));
             }
@@ -281,7 +281,7 @@ impl Members {
             Vote::Void(Void { no, member }) => (WantedDecision::Void { member }, no),
             Vote::Unvoid(Unvoid { no, member }) => (WantedDecision::Unvoid { member }, no),
             Vote::Upgrade(Upgrade { no: true, force: true }) => {
-                return Err(Failure::usage("--no and --force exclude each other"));
+                return Err(CommandError::usage("--no and --force exclude each other"));
             }
             Vote::Upgrade(Upgrade { no, force }) => return ballot.upgrade(force, !no, out),
         };
@@ -317,7 +317,7 @@ fn render_list(
     is_sorted: bool,
     global: &GlobalOptions,
     out: &Output,
-) -> Result<String, Failure> {
+) -> Result<String, CommandError> {
     let json = api.fetch_text(path)?;
     if global.json {
         return Ok(json);
@@ -329,11 +329,11 @@ fn parse_order(text: &str) -> Result<String, String> {
     text.parse::<MemberOrder>().map(|_| text.to_owned()).map_err(str::to_owned)
 }
 
-fn parse_parameter_setting(setting: &str) -> Result<WantedDecision, Failure> {
+fn parse_parameter_setting(setting: &str) -> Result<WantedDecision, CommandError> {
     if let Some((name, value)) = setting.split_once('=')
         && let Ok(value) = value.trim().parse()
     {
         return Ok(WantedDecision::Parameter { name: name.trim().to_owned(), value });
     }
-    Err(Failure::usage("expected a name and a number, such as messages_max=900"))
+    Err(CommandError::usage("expected a name and a number, such as messages_max=900"))
 }

@@ -1,16 +1,16 @@
 //! `notice`: shows, posts and answers the notices and polls of a coin's maintainers.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::api::{self, ApiClient};
-use hypernode_base::input::period::{Deadline, parse_until};
-use hypernode_base::text::output::Output;
-use hypernode_base::text::table::Table;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::api::{self, ApiClient};
+use hypernode_cli_support::input::period::{Deadline, parse_until};
+use hypernode_cli_support::text::output::Output;
+use hypernode_cli_support::text::table::Table;
 use hypernode_core::types::text::plain;
 use hypernode_notices::document::{
-    AnswerState, NoticeOrder, NoticeText, NoticesDocument, OrderOutcome, PollResult,
+    AnswerState, NoticeOutcome, NoticeRequest, NoticeText, NoticesDocument, PollResult,
     PostingDocument, ShownNotice,
 };
 use hypernode_notices::notice::days_max;
@@ -143,13 +143,13 @@ impl Notice {
 }
 
 impl Action {
-    fn into_order(self, api: &ApiClient) -> Result<NoticeOrder, Failure> {
+    fn into_order(self, api: &ApiClient) -> Result<NoticeRequest, CommandError> {
         Ok(match self {
             Action::Answer(answer) => answer.into_order(api.fetch_json(PATH)?)?,
             Action::Post(post) => post.into_order(api)?,
-            Action::Confirm(Confirm { id }) => NoticeOrder::Confirm { id: tidy_id(&id) },
-            Action::Withdraw(Withdraw { id }) => NoticeOrder::Withdraw { id: tidy_id(&id) },
-            Action::Decline(Decline { id }) => NoticeOrder::Decline { id: tidy_id(&id) },
+            Action::Confirm(Confirm { id }) => NoticeRequest::Confirm { id: tidy_id(&id) },
+            Action::Withdraw(Withdraw { id }) => NoticeRequest::Withdraw { id: tidy_id(&id) },
+            Action::Decline(Decline { id }) => NoticeRequest::Decline { id: tidy_id(&id) },
         })
     }
 }
@@ -159,7 +159,7 @@ fn tidy_id(id: &str) -> String {
 }
 
 impl Post {
-    fn into_order(self, api: &ApiClient) -> Result<NoticeOrder, Failure> {
+    fn into_order(self, api: &ApiClient) -> Result<NoticeRequest, CommandError> {
         let exact_end = self.until.and_then(|until| until.at);
         let ends_at = match self.until {
             Some(Deadline { delay, at: None }) => {
@@ -171,12 +171,12 @@ impl Post {
             Some(_) | None => exact_end,
         };
         let is_exact_end = exact_end.is_some();
-        Ok(NoticeOrder::Post { text: self.text, answers: self.answer, ends_at, is_exact_end })
+        Ok(NoticeRequest::Post { text: self.text, answers: self.answer, ends_at, is_exact_end })
     }
 }
 
 impl Answer {
-    fn into_order(self, all: NoticesDocument) -> Result<NoticeOrder, Failure> {
+    fn into_order(self, all: NoticesDocument) -> Result<NoticeRequest, CommandError> {
         let polls = all.notices.iter().filter(|shown| !shown.notice.answers.is_empty());
         let polls = polls.filter(|poll| match &self.poll {
             Some(id) => poll.notice.id.eq_ignore_ascii_case(id.trim()),
@@ -186,7 +186,9 @@ impl Answer {
             [poll] => &poll.notice,
             [] if all.why_incomplete.is_some() => {
                 let why = plain(all.why_incomplete.as_deref().unwrap_or_default());
-                return Err(Failure::new(Exit::Failed, "not_ready", why).action("try again later"));
+                return Err(
+                    CommandError::new(Exit::Failed, "not_ready", why).action("try again later")
+                );
             }
             [] => {
                 let message = if self.poll.is_some() {
@@ -194,22 +196,22 @@ impl Answer {
                 } else {
                     "no poll is open"
                 };
-                return Err(Failure::new(Exit::Failed, "not_found", message)
+                return Err(CommandError::new(Exit::Failed, "not_found", message)
                     .action("`hypernode notice` lists them"));
             }
             _ => {
                 return Err(
-                    Failure::usage("several polls are open").action("name one with --poll ID")
+                    CommandError::usage("several polls are open").action("name one with --poll ID")
                 );
             }
         };
 
         let typed = self.answer.trim().to_lowercase();
         let answer = find_answer(answers, &typed).ok_or_else(|| {
-            Failure::usage(format!("{typed:?} is no answer of this poll"))
+            CommandError::usage(format!("{typed:?} is no answer of this poll"))
                 .action(format!("give one of: {}", plain(&answers.join(", "))))
         })?;
-        Ok(NoticeOrder::Answer { id: id.clone(), answer })
+        Ok(NoticeRequest::Answer { id: id.clone(), answer })
     }
 }
 
@@ -224,15 +226,15 @@ fn find_answer(answers: &[String], typed: &str) -> Option<usize> {
     typed.parse().ok().filter(|row| (1..=answers.len()).contains(row))
 }
 
-fn describe_outcome(order: &NoticeOrder, outcome: &OrderOutcome) -> String {
+fn describe_outcome(order: &NoticeRequest, outcome: &NoticeOutcome) -> String {
     let done = match order {
-        NoticeOrder::Answer { .. } if outcome.is_repeat => "That is your answer already.",
-        NoticeOrder::Answer { .. } => "Your answer is saved.",
+        NoticeRequest::Answer { .. } if outcome.is_repeat => "That is your answer already.",
+        NoticeRequest::Answer { .. } => "Your answer is saved.",
         _ if outcome.is_repeat => "This reader has done that already, so nothing was written.",
-        NoticeOrder::Post { .. } => "Posted.",
-        NoticeOrder::Confirm { .. } => "Confirmed.",
-        NoticeOrder::Withdraw { .. } => "Withdrawn on this reader.",
-        NoticeOrder::Decline { .. } => "Declined on this reader.",
+        NoticeRequest::Post { .. } => "Posted.",
+        NoticeRequest::Confirm { .. } => "Confirmed.",
+        NoticeRequest::Withdraw { .. } => "Withdrawn on this reader.",
+        NoticeRequest::Decline { .. } => "Declined on this reader.",
     };
     if outcome.changed_words.is_empty() {
         return done.to_owned();
@@ -425,7 +427,7 @@ mod tests {
 
         let all = NoticesDocument { notices: vec![poll], ..NoticesDocument::default() };
         match (Answer { poll: None, answer: typed.to_owned() }).into_order(all) {
-            Ok(NoticeOrder::Answer { answer, .. }) => Some(answer),
+            Ok(NoticeRequest::Answer { answer, .. }) => Some(answer),
             _ => None,
         }
     }

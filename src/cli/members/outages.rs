@@ -1,16 +1,16 @@
 //! `outages`: lists when members were out, and why.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::period;
-use hypernode_base::text::output::{Output, print_stderr};
-use hypernode_base::text::table::Table;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::period;
+use hypernode_cli_support::text::output::{Output, print_stderr};
+use hypernode_cli_support::text::table::Table;
 use hypernode_core::homes::line::VerdictKind;
 use hypernode_core::homes::outages::{Outage, OutageCause};
 use hypernode_core::types::name::title;
-use hypernode_node::documents::{OutageDocument, OutagesDocument, UnattributedOutageDocument};
+use hypernode_node::api_types::{OutageDocument, OutagesDocument, UnattributedOutageDocument};
 use hypernode_node::host::clock::SystemClock;
 use hypernode_units::csv;
 use hypernode_units::date::format_to_second;
@@ -46,11 +46,13 @@ impl Outages {
     /// Prints the outages, the newest first.
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         if self.csv && global.json {
-            return Err(Failure::usage("--csv and --json exclude each other"));
+            return Err(CommandError::usage("--csv and --json exclude each other"));
         }
         let now = SystemClock::start().now().wall.0 / 1000;
         if matches!(self.since, Some(Since::UnixTime(since)) if since > now) {
-            return Err(Failure::usage("--since names a time in the future; it is read as UTC"));
+            return Err(CommandError::usage(
+                "--since names a time in the future; it is read as UTC",
+            ));
         }
 
         let api = global.client()?;

@@ -1,12 +1,12 @@
 //! `payouts`: lists what the holder of this node has received.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::period;
-use hypernode_base::text::output::{Output, print_stderr};
-use hypernode_base::text::table::Table;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::period;
+use hypernode_cli_support::text::output::{Output, print_stderr};
+use hypernode_cli_support::text::table::Table;
 use hypernode_rewards::export::TaxLayout;
 use hypernode_rewards::list::{PayoutsDocument, ReceivedPayout};
 use hypernode_rewards::plan::parse_ticker;
@@ -51,13 +51,13 @@ impl Payouts {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let is_csv = self.csv || self.layout.is_some();
         if is_csv && global.json {
-            return Err(Failure::usage("--csv and --json exclude each other"));
+            return Err(CommandError::usage("--csv and --json exclude each other"));
         }
         if self.ticker.is_some() && !is_csv {
-            return Err(Failure::usage("--ticker needs --csv or --layout"));
+            return Err(CommandError::usage("--ticker needs --csv or --layout"));
         }
         if self.from.zip(self.to).is_some_and(|(from, to)| from.start >= to.end) {
-            return Err(Failure::usage("--from is after --to"));
+            return Err(CommandError::usage("--from is after --to"));
         }
 
         let mut query = form_urlencoded::Serializer::new(String::new());
@@ -78,12 +78,12 @@ impl Payouts {
         Ok(Exit::Done)
     }
 
-    fn print_csv(self, mut list: PayoutsDocument, out: &mut Output) -> Result<(), Failure> {
+    fn print_csv(self, mut list: PayoutsDocument, out: &mut Output) -> Result<(), CommandError> {
         list.income.unit = self.ticker.unwrap_or(list.income.unit);
         let text = match self.layout {
             None => list.to_csv(),
             Some(layout) => list.to_tax_csv(layout).ok_or_else(|| {
-                Failure::usage(
+                CommandError::usage(
                     "the maintainers have not named the coin's ticker, which a tax tool needs",
                 )
                 .action("add it, as in --ticker LTC")
@@ -101,7 +101,7 @@ impl Payouts {
     }
 
     /// The sum comes last, where a long list does not push it off the screen.
-    fn print(&self, list: &PayoutsDocument, out: &mut Output) -> Result<(), Failure> {
+    fn print(&self, list: &PayoutsDocument, out: &mut Output) -> Result<(), CommandError> {
         let is_whole = self.from.is_none() && self.to.is_none();
         let is_sure = list.income.is_complete && list.income.known_since.is_none();
         if list.payouts.is_empty() && !is_whole && is_sure {

@@ -4,13 +4,15 @@
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::{GlobalOptions, configured_network, no_network_failure};
-use hypernode_base::input::config::Layers;
-use hypernode_base::input::network_file;
-use hypernode_base::text::output::Output;
-use hypernode_core::contract::ledger_news::LedgerFault;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::{
+    GlobalOptions, configured_network, no_network_failure,
+};
+use hypernode_cli_support::input::config::Layers;
+use hypernode_cli_support::input::network_file;
+use hypernode_cli_support::text::output::Output;
+use hypernode_core::contract::ledger_news::LedgerError;
 use hypernode_core::rules::registry::Registry as Read;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::Registered;
@@ -98,7 +100,7 @@ fn ledger_and_network(
     global: &GlobalOptions,
     ledger: Option<&Path>,
     network: Option<&str>,
-) -> Result<(PathBuf, Network), Failure> {
+) -> Result<(PathBuf, Network), CommandError> {
     let named = network.map(network_file::load).transpose()?;
     if let Some(path) = ledger {
         let network = match named {
@@ -109,7 +111,7 @@ fn ledger_and_network(
     }
     let layers = Layers::read(global.config())?;
     let path = layers.ledger().or_else(|| devnet_ledger(&layers)).ok_or_else(|| {
-        Failure::usage("no ledger is given").action(
+        CommandError::usage("no ledger is given").action(
             "name its file with --ledger FILE; `hypernode status` explains the registration of \
              a node without one",
         )
@@ -129,7 +131,7 @@ fn devnet_ledger(layers: &Layers) -> Option<PathBuf> {
 
 /// The network of the node that `--config` names. Without that option, the network of the node that
 /// is found counts only if it has a ledger.
-fn default_network(global: &GlobalOptions) -> Result<Network, Failure> {
+fn default_network(global: &GlobalOptions) -> Result<Network, CommandError> {
     if global.config.is_some() {
         return global.network(None);
     }
@@ -144,14 +146,14 @@ fn default_network(global: &GlobalOptions) -> Result<Network, Failure> {
 }
 
 /// The failure of a command that needs a ledger it cannot read.
-fn failure(path: &Path, fault: &LedgerFault) -> Failure {
+fn failure(path: &Path, fault: &LedgerError) -> CommandError {
     let exit = match fault {
-        LedgerFault::Missing(_) => Exit::Missing,
-        LedgerFault::Locked => Exit::Later,
-        LedgerFault::Foreign(_) | LedgerFault::Damaged(_) | LedgerFault::Disordered => {
+        LedgerError::Missing(_) => Exit::Missing,
+        LedgerError::Locked => Exit::Later,
+        LedgerError::Foreign(_) | LedgerError::Damaged(_) | LedgerError::Disordered => {
             Exit::Damaged
         }
     };
     let message = format!("ledger {}: {fault}", path.display());
-    Failure::new(exit, fault.code(), message).action(fault.action())
+    CommandError::new(exit, fault.code(), message).action(fault.action())
 }

@@ -13,19 +13,19 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::api::ApiClient;
-use hypernode_base::input::period;
-use hypernode_base::text::output::{Output, escape_path, print_stderr, shorten_address};
-use hypernode_base::text::table::Table;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::api::ApiClient;
+use hypernode_cli_support::input::period;
+use hypernode_cli_support::text::output::{Output, escape_path, print_stderr, shorten_address};
+use hypernode_cli_support::text::table::Table;
 use hypernode_core::types::clock::{Round, Timestamp};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::name::title;
 use hypernode_core::types::pow::PowAddress;
-use hypernode_node::documents::MasternodeDocument;
-use hypernode_node::documents::wallet::UNKNOWN_PAYEE;
+use hypernode_node::api_types::MasternodeDocument;
+use hypernode_node::api_types::wallet::UNKNOWN_PAYEE;
 use hypernode_node::host::clock::SystemClock;
 use hypernode_rewards::amount::{format_amount, parse_amount};
 use hypernode_rewards::figures::FiguresDocument;
@@ -208,7 +208,7 @@ impl Rewards {
     }
 
     /// `None` without `--payout`.
-    fn open_directory(&self) -> Result<Option<PayoutDirectory>, Failure> {
+    fn open_directory(&self) -> Result<Option<PayoutDirectory>, CommandError> {
         let Some(path) = &self.payout else { return Ok(None) };
         let directory = PayoutDirectory::open(path, self.from.is_some())?;
         directory.warn_of_missing_files();
@@ -221,7 +221,7 @@ impl Rewards {
         &self,
         api: &ApiClient,
         directory: Option<&PayoutDirectory>,
-    ) -> Result<Split, Failure> {
+    ) -> Result<Split, CommandError> {
         let is_payout = directory.is_some();
         let mut period = self.fetch_period(api, directory.and_then(PayoutDirectory::next_round))?;
         if is_payout {
@@ -267,7 +267,7 @@ impl Rewards {
         })
     }
 
-    fn check_options(&self, global: &GlobalOptions) -> Result<(), Failure> {
+    fn check_options(&self, global: &GlobalOptions) -> Result<(), CommandError> {
         let is_reversed = match self.from.zip(self.to) {
             Some((PeriodBound::Round(from), PeriodBound::Round(to))) => from > to,
             Some((PeriodBound::Time(since, _), PeriodBound::Time(_, until))) => since >= until,
@@ -320,13 +320,13 @@ impl Rewards {
         ];
 
         if let Some((_, why)) = mistakes.iter().find(|(is_made, _)| *is_made) {
-            return Err(Failure::usage(*why));
+            return Err(CommandError::usage(*why));
         }
         self.refuse_unused_options()
     }
 
     /// Fails if an option is given that the chosen task would ignore.
-    fn refuse_unused_options(&self) -> Result<(), Failure> {
+    fn refuse_unused_options(&self) -> Result<(), CommandError> {
         let (task, used): (&str, &[&str]) = match self.every {
             _ if self.withdraw && self.announce.is_some() => ("--announce --withdraw", &[]),
             _ if self.withdraw => ("--withdraw", &["--from", "--to"]),
@@ -357,7 +357,7 @@ impl Rewards {
             ("--then", !self.then.is_empty()),
         ];
         match options.iter().find(|(option, is_given)| *is_given && !used.contains(option)) {
-            Some((option, _)) => Err(Failure::usage(format!("{task} takes no {option}"))
+            Some((option, _)) => Err(CommandError::usage(format!("{task} takes no {option}"))
                 .action("nothing is changed; leave it out")),
             None => Ok(()),
         }
@@ -368,7 +368,7 @@ impl Rewards {
         &self,
         api: &ApiClient,
         unpaid: Option<Round>,
-    ) -> Result<FiguresDocument, Failure> {
+    ) -> Result<FiguresDocument, CommandError> {
         let now = SystemClock::start().now().wall.0 / 1000;
         let first = match (self.from, unpaid) {
             (Some(PeriodBound::Round(round)), _) | (None, Some(Round(round))) => {
@@ -411,36 +411,38 @@ impl Rewards {
                 None if last.is_empty() => "no round of this period is sealed yet".to_owned(),
                 None => return failure,
             };
-            Failure::new(Exit::Failed, "not_found", message)
+            CommandError::new(Exit::Failed, "not_found", message)
                 .action("try again later; `hypernode status` shows the newest seal")
         })
     }
 }
 
 /// Fails unless every node that keeps all blocks has the same figures of the period.
-fn check_exact(period: &FiguresDocument, api: &ApiClient) -> Result<(), Failure> {
+fn check_exact(period: &FiguresDocument, api: &ApiClient) -> Result<(), CommandError> {
     if !period.is_exact() {
         let message = "this node has pruned or skipped some of these rounds, so it cannot compute \
             the exact amounts, and no file is written";
-        return Err(Failure::new(Exit::Failed, "pruned", message)
+        return Err(CommandError::new(Exit::Failed, "pruned", message)
             .action("ask a node that ran at that time and keeps all blocks (keep = \"all\")"));
     }
     if api.status()?.halt.is_some() {
         let message = "this node has halted, so its seals may not be those of the network, and no file is written";
-        return Err(Failure::new(Exit::Failed, "halted", message).action("see `hypernode status`"));
+        return Err(
+            CommandError::new(Exit::Failed, "halted", message).action("see `hypernode status`")
+        );
     }
     Ok(())
 }
 
-fn amount_for_rounds(per_round: u64, rounds: u64) -> Result<u64, Failure> {
+fn amount_for_rounds(per_round: u64, rounds: u64) -> Result<u64, CommandError> {
     per_round.checked_mul(rounds).ok_or_else(|| {
-        Failure::usage(format!("--per-round is too large for {rounds} rounds"))
+        CommandError::usage(format!("--per-round is too large for {rounds} rounds"))
             .action("check the amount, which is in coins")
     })
 }
 
 /// The members that have lost shares. Fails if nothing is left to pay.
-fn list_sellers(rewards: &[Reward]) -> Result<Vec<String>, Failure> {
+fn list_sellers(rewards: &[Reward]) -> Result<Vec<String>, CommandError> {
     let sellers = rewards.iter().filter(|reward| reward.paid_shares.is_some());
     let mut sold = Vec::from_iter(sellers.map(|reward| reward.address.clone()));
     sold.dedup();
@@ -454,17 +456,25 @@ fn list_sellers(rewards: &[Reward]) -> Result<Vec<String>, Failure> {
         sold.join(", ")
     ));
     if rewards.iter().all(|reward| reward.amount == 0) {
-        return Err(Failure::new(Exit::Failed, "nobody", "nobody else was there in these rounds"));
+        return Err(CommandError::new(
+            Exit::Failed,
+            "nobody",
+            "nobody else was there in these rounds",
+        ));
     }
     Ok(sold)
 }
 
 /// Splits an amount among the payees, and warns of those who cannot be paid.
-fn share(amount: u64, period: FiguresDocument, lost: &LostShares) -> Result<Vec<Reward>, Failure> {
+fn share(
+    amount: u64,
+    period: FiguresDocument,
+    lost: &LostShares,
+) -> Result<Vec<Reward>, CommandError> {
     let may_have_digests = period.has_only_hex_addresses != Some(true);
     let mut rewards = split_among_payees(amount, period, lost).ok_or_else(|| {
         let message = "nobody was there in these rounds, so there is nobody to share with";
-        Failure::new(Exit::Failed, "nobody", message)
+        CommandError::new(Exit::Failed, "nobody", message)
     })?;
 
     warn_of_missing_addresses(&mut rewards, may_have_digests);
@@ -476,7 +486,7 @@ fn print_text(
     is_percent: bool,
     api: &ApiClient,
     out: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let Split { mut answer, rounds, is_quiet, own_address, coin_addresses, .. } = split;
     let holder = api.fetch_json::<MasternodeDocument>("/v1/masternode").ok();
     if let Some(holder) = &holder {
@@ -517,13 +527,13 @@ fn name_own_address(rewards: &mut [Reward], holder: &MasternodeDocument) {
     }
 }
 
-fn print_payouts(holder: &MasternodeDocument, out: &mut Output) -> Result<(), Failure> {
+fn print_payouts(holder: &MasternodeDocument, out: &mut Output) -> Result<(), CommandError> {
     let Some(last) = &holder.shares.last_payout else { return Ok(()) };
     out.line(&last.message)?;
     out.line("`hypernode payouts` lists all that you have received.")
 }
 
-fn print_csv(rewards: &[Reward], is_percent: bool, out: &mut Output) -> Result<(), Failure> {
+fn print_csv(rewards: &[Reward], is_percent: bool, out: &mut Output) -> Result<(), CommandError> {
     let (unit_head, unit) = if is_percent { (",unit", ",percent") } else { ("", "") };
     if is_percent {
         print_stderr(
@@ -622,15 +632,19 @@ fn describe_own_share(
 
 /// Why a period has no figures: it has no seal of its own, or the network is quiet and the period
 /// has no beat.
-fn empty_period_failure(is_sealed_together: bool, is_quiet: bool) -> Failure {
+fn empty_period_failure(is_sealed_together: bool, is_quiet: bool) -> CommandError {
     let code = if is_sealed_together { "sealed_together" } else { "nobody" };
     if is_quiet {
         let message = "only beats count for rewards, and these rounds have no beat with blocks";
-        return Failure::new(Exit::Failed, code, message)
+        return CommandError::new(Exit::Failed, code, message)
             .action("choose a longer time; `hypernode status` says how often beats come");
     }
-    Failure::new(Exit::Failed, code, "these rounds were sealed together with rounds before them")
-        .action("begin earlier: the seal counts for all of them")
+    CommandError::new(
+        Exit::Failed,
+        code,
+        "these rounds were sealed together with rounds before them",
+    )
+    .action("begin earlier: the seal counts for all of them")
 }
 
 /// Warns about members without a usable reward address, and leaves their address empty.

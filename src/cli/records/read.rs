@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::api::ApiClient;
-use hypernode_base::text::output::{Output, print_stderr};
-use hypernode_base::text::progress::Progress;
-use hypernode_base::text::wrap::keep_whole;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::api::ApiClient;
+use hypernode_cli_support::text::output::{Output, print_stderr};
+use hypernode_cli_support::text::progress::Progress;
+use hypernode_cli_support::text::wrap::keep_whole;
 use hypernode_core::search::record::{RecordDocument, RecordsDocument};
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::record::is_topic_of_rules_2;
@@ -103,7 +103,7 @@ impl Read {
         let api = global.client()?;
         for (option, text) in [("--topic", &self.topic), ("--prefix", &self.prefix)] {
             if !text.as_deref().is_none_or(is_topic_of_rules_2) {
-                return Err(Failure::usage(format!(
+                return Err(CommandError::usage(format!(
                     "{option}: at most 32 letters, digits, and the characters . - _ / :"
                 )));
             }
@@ -111,7 +111,7 @@ impl Read {
 
         let mut cursor = match (self.from, self.last) {
             (Some(_), Some(_)) => {
-                return Err(Failure::usage("--from and --last exclude each other"));
+                return Err(CommandError::usage("--from and --last exclude each other"));
             }
             (Some(from), None) => Cursor::at(Height(from)),
             (None, _) => self.start_cursor(global, &api)?,
@@ -166,7 +166,11 @@ impl Read {
     }
 
     /// Where the newest records begin.
-    fn start_cursor(&self, global: &GlobalOptions, api: &ApiClient) -> Result<Cursor, Failure> {
+    fn start_cursor(
+        &self,
+        global: &GlobalOptions,
+        api: &ApiClient,
+    ) -> Result<Cursor, CommandError> {
         let count = self.last.map_or(RecordsDocument::DEFAULT_RECORD_COUNT, |last| {
             usize::try_from(last).unwrap_or(usize::MAX)
         });
@@ -190,7 +194,7 @@ impl Read {
         api: &ApiClient,
         mut before: Height,
         count: usize,
-    ) -> Result<(Vec<Height>, Height), Failure> {
+    ) -> Result<(Vec<Height>, Height), CommandError> {
         let mut heights = Vec::new();
         let mut top = Height(0);
         let mut progress = Progress::new();
@@ -213,7 +217,7 @@ impl Read {
         api: &ApiClient,
         direction: &str,
         height: Height,
-    ) -> Result<RecordsDocument, Failure> {
+    ) -> Result<RecordsDocument, CommandError> {
         let path = self.api_path(direction, height);
         if global.json || self.topic.is_some() || self.prefix.is_some() {
             return self.fetch(api, &path);
@@ -230,8 +234,8 @@ impl Read {
         format!("/v1/records?{}", query.append_pair(direction, &height.to_string()).finish())
     }
 
-    fn fetch(&self, api: &ApiClient, path: &str) -> Result<RecordsDocument, Failure> {
-        let mut answer: Result<RecordsDocument, Failure> = api.fetch_json(path);
+    fn fetch(&self, api: &ApiClient, path: &str) -> Result<RecordsDocument, CommandError> {
+        let mut answer: Result<RecordsDocument, CommandError> = api.fetch_json(path);
         let mut progress = Progress::new();
         let mut said_why = false;
         while self.follow
@@ -256,7 +260,7 @@ impl Read {
         api: &ApiClient,
         cursor: &mut Cursor,
         out: &mut Output,
-    ) -> Result<bool, Failure> {
+    ) -> Result<bool, CommandError> {
         let mut answer = self.fetch_filtered_page(global, api, "from", cursor.next)?;
         cursor.report_hidden_topics(answer.hidden_topics.take().unwrap_or_default());
 

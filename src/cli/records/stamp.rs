@@ -8,23 +8,23 @@ use std::path::{Path, PathBuf};
 use argh::{ArgsInfo, FromArgs};
 use blake2::digest::consts::U32;
 use blake2::{Blake2b, Digest};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::api::ApiClient;
-use hypernode_base::input::file;
-use hypernode_base::text::output::{Output, escape_path, print_stderr};
-use hypernode_base::text::progress::Progress;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::api::ApiClient;
+use hypernode_cli_support::input::file;
+use hypernode_cli_support::text::output::{Output, escape_path, print_stderr};
+use hypernode_cli_support::text::progress::Progress;
 use hypernode_core::rules::proof::{PROOF_BYTES_MAX, Proof, ProofError};
 use hypernode_core::search::record::{NewRecord, ProofDocument};
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::hash::{Hash, TxId};
 use hypernode_core::types::tx::Body;
-use hypernode_node::documents::stamp_record;
+use hypernode_node::api_types::stamp_record;
 use hypernode_units::date;
 use serde::Serialize;
 
-use super::order::WriteRequest;
+use super::submission::RecordSubmission;
 
 /// How much of a file is read between two reports of progress.
 const PROGRESS_STEP_MIB: u64 = 16;
@@ -71,7 +71,7 @@ impl Stamp {
             (Some(file), None) => self.create_proof(&api, file)?,
             (None, Some(old)) => self.renew(&api, old)?,
             (Some(_), Some(_)) | (None, None) => {
-                return Err(Failure::usage("name a file, or a proof with --renew"));
+                return Err(CommandError::usage("name a file, or a proof with --renew"));
             }
         };
 
@@ -97,7 +97,7 @@ impl Stamp {
 
     /// Writes the file's hash and saves its proof. The hash is the idempotency key, so repeating
     /// the command writes no second record.
-    fn create_proof(&self, api: &ApiClient, file: &Path) -> Result<(Proof, PathBuf), Failure> {
+    fn create_proof(&self, api: &ApiClient, file: &Path) -> Result<(Proof, PathBuf), CommandError> {
         let path = self.out.clone().unwrap_or_else(|| default_proof_path(file));
 
         // Hashing can take long, so a path that cannot be written is reported first, unless the input
@@ -112,7 +112,7 @@ impl Stamp {
             if failure.has_code("exists") { proof_exists_failure(&path, &new) } else { failure }
         })?;
 
-        let order = WriteRequest { api, new: &new, key: &new.content };
+        let order = RecordSubmission { api, new: &new, key: &new.content };
         let record = order.submit()?;
         if !record.sealed && api.why_no_seal().is_none() {
             print_stderr("the hash is on its way; waiting for the members to seal it");
@@ -120,7 +120,7 @@ impl Stamp {
         let record = order.wait_for_seal(record).map_err(advise_to_repeat)?;
 
         let (Some(height), Some(id)) = (record.height, record.id) else {
-            return Err(Failure::new(Exit::Later, "not_ready", "the record has no block"));
+            return Err(CommandError::new(Exit::Later, "not_ready", "the record has no block"));
         };
         // With quick seals we ask for the first seal that covers the block, since only that one has a
         // time near the record's.
@@ -130,7 +130,7 @@ impl Stamp {
         Ok((proof, path))
     }
 
-    fn renew(&self, api: &ApiClient, old: &Path) -> Result<(Proof, PathBuf), Failure> {
+    fn renew(&self, api: &ApiClient, old: &Path) -> Result<(Proof, PathBuf), CommandError> {
         let (before, _) = find_proof_in_file(old)?;
         let path = self.out.clone().unwrap_or_else(|| old.to_owned());
         let is_there = file::exists(&path)?;
@@ -140,7 +140,7 @@ impl Stamp {
                 .is_ok_and(|(held, is_alone)| is_alone && held.message == before.message)
         {
             let message = format!("{} holds something else than this proof", path.display());
-            return Err(Failure::new(Exit::Failed, "exists", message)
+            return Err(CommandError::new(Exit::Failed, "exists", message)
                 .action("it is never overwritten: name a new file with --out"));
         }
         let proof = fetch(api, before.header.header.height, &before.message.id(), false)?;
@@ -157,51 +157,56 @@ impl Stamp {
     }
 }
 
-fn advise_to_repeat(failure: Failure) -> Failure {
+fn advise_to_repeat(failure: CommandError) -> CommandError {
     failure.action("give the same command again: it goes on with the same record")
 }
 
 /// The error for an existing file at the proof's path. It says whether that file proves the same
 /// content.
-fn proof_exists_failure(path: &Path, wanted: &NewRecord) -> Failure {
+fn proof_exists_failure(path: &Path, wanted: &NewRecord) -> CommandError {
     let held = read(path).ok().map(|proof| proof.message.body);
     let is_same = matches!(held, Some(Body::Record(record)) if record.content == wanted.content);
     if is_same {
         let message = format!("{} exists already, and is a proof of this file", path.display());
-        return Failure::new(Exit::Failed, "exists", message)
+        return CommandError::new(Exit::Failed, "exists", message)
             .action("nothing is to be done; --renew ties it to the newest seal");
     }
     let message =
         format!("{} exists already, and is no proof of this file as it is now", path.display());
-    Failure::new(Exit::Failed, "exists", message)
+    CommandError::new(Exit::Failed, "exists", message)
         .action("choose another name for the new proof with --out")
 }
 
-fn fetch(api: &ApiClient, height: Height, id: &TxId, is_first: bool) -> Result<Proof, Failure> {
+fn fetch(
+    api: &ApiClient,
+    height: Height,
+    id: &TxId,
+    is_first: bool,
+) -> Result<Proof, CommandError> {
     let first = if is_first { "&first=1" } else { "" };
     let answer: ProofDocument =
         api.fetch_json(&format!("/v1/proofs/{id}?height={height}{first}"))?;
     Proof::parse(&answer.proof).map_err(|error| invalid_proof_failure("the node's answer", &error))
 }
 
-pub(crate) fn read(path: &Path) -> Result<Proof, Failure> {
+pub(crate) fn read(path: &Path) -> Result<Proof, CommandError> {
     find_proof_in_file(path).map(|(proof, _)| proof)
 }
 
 /// Reads the proof in a file, and returns whether the file holds nothing else.
-fn find_proof_in_file(path: &Path) -> Result<(Proof, bool), Failure> {
+fn find_proof_in_file(path: &Path) -> Result<(Proof, bool), CommandError> {
     let text = file::read_stored(path, PROOF_BYTES_MAX as u64, "proof")?;
     Proof::find(&text).map_err(|error| invalid_proof_failure(&escape_path(path), &error))
 }
 
-fn invalid_proof_failure(what: &str, error: &ProofError) -> Failure {
+fn invalid_proof_failure(what: &str, error: &ProofError) -> CommandError {
     let action = match error {
         ProofError::Missing => {
             "name the file that `hypernode stamp` has made; save one from a mail as plain text"
         }
         _ => "ask for it again, as an attachment",
     };
-    Failure::new(Exit::Failed, "not_proven", format!("{what} is no proof"))
+    CommandError::new(Exit::Failed, "not_proven", format!("{what} is no proof"))
         .with_cause(error)
         .action(action)
 }
@@ -236,7 +241,7 @@ fn hash_file(path: &Path, hasher: &mut Blake2b<U32>) -> io::Result<()> {
 }
 
 /// Hashes a file, and returns the record that stamps it.
-pub(crate) fn stamp_record_for_file(path: &Path) -> Result<NewRecord, Failure> {
+pub(crate) fn stamp_record_for_file(path: &Path) -> Result<NewRecord, CommandError> {
     let mut hasher = Blake2b::<U32>::new();
     hash_file(path, &mut hasher).map_err(|error| {
         let message = format!("{} cannot be read", path.display());

@@ -3,15 +3,15 @@
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::text::output::{Output, escape_path};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::text::output::{Output, escape_path};
 use hypernode_core::rules::proof::{ProofError, Root};
 use hypernode_core::types::clock::words;
 use hypernode_core::types::key::Verifier;
 use hypernode_core::types::name::title;
-use hypernode_node::documents::Verified;
+use hypernode_node::api_types::Verified;
 use hypernode_units::date;
 
 use super::stamp;
@@ -48,7 +48,7 @@ impl Verify {
         let expected = stamp::stamp_record_for_file(&self.file)?;
         let proven = proof.check(&network, &Verifier::default()).map_err(|error| {
             let message = format!("{} proves nothing", path.display());
-            let failure = Failure::new(Exit::Failed, "not_proven", message).with_cause(&error);
+            let failure = CommandError::new(Exit::Failed, "not_proven", message).with_cause(&error);
             if error != ProofError::OtherRoot {
                 return failure;
             }
@@ -65,7 +65,7 @@ impl Verify {
         if !expected.is_proven_by(&proven) {
             let file = self.file.display();
             let message = format!("the proof is of another file than {file}, or that was changed");
-            return Err(Failure::new(Exit::Failed, "other_file", message));
+            return Err(CommandError::new(Exit::Failed, "other_file", message));
         }
 
         if global.json {

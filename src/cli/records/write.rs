@@ -3,18 +3,18 @@
 use std::io::{self, IsTerminal};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::{file, secret};
-use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::{file, secret};
+use hypernode_cli_support::text::output::{Output, print_stderr};
 use hypernode_core::search::record::NewRecord;
 use hypernode_core::search::record_search::is_built_in_topic;
 use hypernode_core::types::hex;
 use hypernode_core::types::record::LONG_CONTENT_MAX;
 use hypernode_units::number::parse_positive;
 
-use super::order::WriteRequest;
+use super::submission::RecordSubmission;
 
 /// The most bytes that are read from standard input. In UTF-16, a CRLF takes four bytes for one of
 /// the record.
@@ -52,7 +52,7 @@ impl Write {
 
         // By this random key the node recognises a retry, and so writes the record only once.
         let order =
-            WriteRequest { api: &api, new: &new, key: &hex::encode(&secret::random::<16>()?) };
+            RecordSubmission { api: &api, new: &new, key: &hex::encode(&secret::random::<16>()?) };
         let record = if self.wait {
             order.wait_for_seal(order.submit_when_ready()?)?
         } else {
@@ -85,7 +85,7 @@ impl Write {
 }
 
 /// The text from standard input, with the line ends of Unix, and without the one that `echo` adds.
-fn read_stdin_text() -> Result<String, Failure> {
+fn read_stdin_text() -> Result<String, CommandError> {
     if io::stdin().is_terminal() {
         print_stderr("type the text, and end it with Ctrl-D");
     }
@@ -94,7 +94,7 @@ fn read_stdin_text() -> Result<String, Failure> {
         .map_err(|failure| if failure.has_code("too_long") { too_long() } else { failure })?;
 
     let text = hypernode_http::text::decode(&bytes).map_err(|error| {
-        Failure::new(Exit::Usage, "input", "standard input cannot be read").with_cause(&error).action(
+        CommandError::new(Exit::Usage, "input", "standard input cannot be read").with_cause(&error).action(
             "convert it, such as with `iconv -f windows-1252` or `zcat`; write bytes in hex or base64",
         )
     })?;
@@ -104,7 +104,7 @@ fn read_stdin_text() -> Result<String, Failure> {
     if text.len() > LONG_CONTENT_MAX { Err(too_long()) } else { Ok(text.to_owned()) }
 }
 
-fn too_long() -> Failure {
+fn too_long() -> CommandError {
     let message = format!("the text has more than {LONG_CONTENT_MAX} bytes");
-    Failure::new(Exit::Failed, "too_long", message).action("write it in several records")
+    CommandError::new(Exit::Failed, "too_long", message).action("write it in several records")
 }

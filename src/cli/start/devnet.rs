@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::text::output::{BLOCKED_WRITE_TIMEOUT, Output};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::text::output::{BLOCKED_WRITE_TIMEOUT, Output};
 use hypernode_core::types::network::SLOTS_MAX;
 use hypernode_node::telemetry::nonblocking_writer::has_room;
 use hypernode_services::devnet::directory::Directory;
@@ -107,7 +107,7 @@ impl Devnet {
         Ok(exit)
     }
 
-    fn network_options(&self) -> Result<NetworkOptions, Failure> {
+    fn network_options(&self) -> Result<NetworkOptions, CommandError> {
         let kind = match (self.coin, self.ledger) {
             (true, _) => Kind::Coin,
             (false, true) => Kind::Ledger,
@@ -122,38 +122,44 @@ impl Devnet {
             self.check_options_fit(kind)?;
         }
         if self.coin && self.nodes == Some(1) {
-            return Err(Failure::usage("--coin needs a new board and a founder")
+            return Err(CommandError::usage("--coin needs a new board and a founder")
                 .action("give --nodes 2 or more"));
         }
 
         let nodes = self.nodes.unwrap_or(if self.coin { COIN_WEIGHTS.len() as u64 } else { 5 });
         let nodes = match u8::try_from(nodes) {
             Ok(nodes) if u64::from(nodes) <= NODES_MAX => nodes,
-            _ => return Err(Failure::usage(format!("--nodes: 1 to {NODES_MAX} are possible"))),
+            _ => {
+                return Err(CommandError::usage(format!("--nodes: 1 to {NODES_MAX} are possible")));
+            }
         };
 
         let slot_ms = self.slot.map_or(2_000, |slot| slot.as_millis());
         let slot_seconds = u64::try_from(slot_ms / 1000).unwrap_or(u64::MAX);
         if !slot_ms.is_multiple_of(1000) || !(1..=SLOT_SECONDS_MAX).contains(&slot_seconds) {
-            return Err(Failure::usage("--slot: expected whole seconds, from 1s to 24h"));
+            return Err(CommandError::usage("--slot: expected whole seconds, from 1s to 24h"));
         }
 
         let slots = match u32::try_from(self.slots.unwrap_or(5)) {
             Ok(slots) if slots <= SLOTS_MAX => slots,
-            _ => return Err(Failure::usage(format!("--slots: 1 to {SLOTS_MAX} are possible"))),
+            _ => {
+                return Err(CommandError::usage(format!("--slots: 1 to {SLOTS_MAX} are possible")));
+            }
         };
 
         Ok(NetworkOptions { nodes, slot_seconds, slots, kind })
     }
 
     /// Fails if an option has no effect on this kind of devnet.
-    fn check_options_fit(&self, kind: Kind) -> Result<(), Failure> {
+    fn check_options_fit(&self, kind: Kind) -> Result<(), CommandError> {
         if self.etcd && kind != Kind::Members {
-            return Err(Failure::usage("--etcd needs a network whose writes are final at once")
-                .action("make one without --coin and --ledger"));
+            return Err(CommandError::usage(
+                "--etcd needs a network whose writes are final at once",
+            )
+            .action("make one without --coin and --ledger"));
         }
         if self.no_mining && kind == Kind::Members {
-            return Err(Failure::usage("--no-mining needs a devnet with --ledger or --coin"));
+            return Err(CommandError::usage("--no-mining needs a devnet with --ledger or --coin"));
         }
         Ok(())
     }
@@ -169,13 +175,13 @@ impl Devnet {
     }
 
     /// Fails if an option contradicts the existing devnet.
-    fn check_options_match(&self, files: &DevnetFiles) -> Result<(), Failure> {
+    fn check_options_match(&self, files: &DevnetFiles) -> Result<(), CommandError> {
         if self.coin && files.kind != Kind::Coin {
-            return Err(Failure::usage("the devnet that is kept was made without --coin")
+            return Err(CommandError::usage("the devnet that is kept was made without --coin")
                 .action("leave --coin out, or make a new one without --keep"));
         }
         if self.ledger && files.kind == Kind::Members {
-            return Err(Failure::usage("the devnet that is kept was made without --ledger")
+            return Err(CommandError::usage("the devnet that is kept was made without --ledger")
                 .action("leave --ledger out, or make a new one without --keep"));
         }
         self.check_options_fit(files.kind)?;
@@ -188,12 +194,12 @@ impl Devnet {
             return Ok(());
         }
         let message = "the devnet that is kept has other nodes, slots or lengths";
-        Err(Failure::usage(message)
+        Err(CommandError::usage(message)
             .action("leave --nodes, --slot and --slots out, or make a new one without --keep"))
     }
 }
 
-fn print(summary: &Summary, agreed: bool, out: &mut Output) -> Result<(), Failure> {
+fn print(summary: &Summary, agreed: bool, out: &mut Output) -> Result<(), CommandError> {
     let Summary { nodes, rounds, forging_slots, blocks, missed, forks, final_tip, .. } = summary;
     out.line("")?;
 

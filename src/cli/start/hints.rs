@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use hypernode_base::failure::Failure;
-use hypernode_base::input::config;
-use hypernode_base::text::output::{Output, escape_path, print_stderr, shell_quote};
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::input::config;
+use hypernode_cli_support::text::output::{Output, escape_path, print_stderr, shell_quote};
 use hypernode_core::types::contact::Contact;
 use hypernode_node::settings::value::parse_http_port;
 use hypernode_services::new_node::{NewNode, PagePort, contact_warning};
@@ -14,7 +14,7 @@ pub(super) fn print_contact_and_page(
     node: &NewNode,
     contact: Option<&Contact>,
     out: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     if let Some(warning) = contact.and_then(contact_warning) {
         out.line(warning)?;
     }

@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::{config, network_file};
-use hypernode_base::text::output::{Output, escape_path, print_stderr};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::{config, network_file};
+use hypernode_cli_support::text::output::{Output, escape_path, print_stderr};
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::network::{Network, Source};
 use hypernode_node::settings::contact::parse_contact;
@@ -45,14 +45,14 @@ impl Init {
         if network.founders.is_empty() {
             let message =
                 format!("network {} has no founders, so no node can run on it", network.name);
-            return Err(Failure::usage(message).action(
+            return Err(CommandError::usage(message).action(
                 "name the file of a launched network, or make one with `hypernode network new`. \
                  `hypernode devnet` runs one to try",
             ));
         }
         if self.ledger.is_some() && network.source != Source::Ledger {
             return Err(
-                Failure::usage("this network has no PoW ledger").action("leave out --ledger")
+                CommandError::usage("this network has no PoW ledger").action("leave out --ledger")
             );
         }
         let ledger = self.ledger.as_deref().map(absolute).transpose()?;
@@ -84,7 +84,7 @@ fn warn_of_reader_without_ledger(node: &NewNode, network: &Network) {
     }
 }
 
-fn print(node: &NewNode, network: &Network, out: &mut Output) -> Result<(), Failure> {
+fn print(node: &NewNode, network: &Network, out: &mut Output) -> Result<(), CommandError> {
     if let Some(warning) = node.options.contact.as_ref().and_then(contact_warning) {
         out.line(warning)?;
     }

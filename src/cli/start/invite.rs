@@ -3,17 +3,17 @@
 use std::io::{self, IsTerminal};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::api::{self, ApiClient};
-use hypernode_base::input::invitation::{self, Invitation, one_time_key};
-use hypernode_base::input::secret;
-use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::api::{self, ApiClient};
+use hypernode_cli_support::input::invitation::{self, Invitation, one_time_key};
+use hypernode_cli_support::input::secret;
+use hypernode_cli_support::text::output::{Output, print_stderr};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::Verifier;
-use hypernode_node::documents::{
+use hypernode_node::api_types::{
     EndedInvitations, InvitationChange, InvitationDocument, StatusDocument,
 };
 use hypernode_node::host::clock::SystemClock;
@@ -52,18 +52,18 @@ impl Invite {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let api = global.client()?;
         if self.all && !(self.revoke && self.invitation.is_empty()) {
-            return Err(Failure::usage("--all goes with --revoke, and without an invitation"));
+            return Err(CommandError::usage("--all goes with --revoke, and without an invitation"));
         }
         if self.revoke && self.address.is_some() {
-            return Err(Failure::usage("--revoke takes no --address")
+            return Err(CommandError::usage("--revoke takes no --address")
                 .action("to revoke one invitation, give its line"));
         }
         match (self.revoke, self.invitation.is_empty()) {
             (true, _) => self.revoke(global, &api, out),
             (false, true) => self.create_invitation(global, &api, out),
-            (false, false) => {
-                Err(Failure::usage("an invitation is made without a name: your friend chooses one"))
-            }
+            (false, false) => Err(CommandError::usage(
+                "an invitation is made without a name: your friend chooses one",
+            )),
         }
     }
 
@@ -78,7 +78,7 @@ impl Invite {
                 &invitation.network_id,
                 &Verifier::default(),
             ) {
-                return Err(Failure::new(Exit::Failed, "not_ours", "another node has made this invitation")
+                return Err(CommandError::new(Exit::Failed, "not_ours", "another node has made this invitation")
                     .action("only that one can revoke it; here, `hypernode members decline NAME` hides the request"));
             }
             change = InvitationChange::Revoke { key, until_hour: voucher.until_hour };
@@ -101,7 +101,7 @@ impl Invite {
     }
 
     /// The invitation in the arguments or in standard input. `None` stands for all.
-    fn invitation_to_revoke(&self) -> Result<Option<Invitation>, Failure> {
+    fn invitation_to_revoke(&self) -> Result<Option<Invitation>, CommandError> {
         if !self.invitation.is_empty() {
             return invitation::given(&self.invitation).map(Some);
         }
@@ -140,7 +140,7 @@ impl Invite {
 
         let report =
             answer.complete_with_secret(secret, self.address.clone()).ok_or_else(|| {
-                Failure::new(
+                CommandError::new(
                     Exit::Failed,
                     "no_address",
                     "this node does not know where others can reach it",

@@ -3,17 +3,17 @@
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::cold_file::ColdKeyFile;
-use hypernode_base::input::config::Layers;
-use hypernode_base::input::file;
-use hypernode_base::input::host_name::{self, parse_name};
-use hypernode_base::input::invitation::Invitation;
-use hypernode_base::input::join_target::JoinTarget;
-use hypernode_base::text::network_summary::NetworkSummary;
-use hypernode_base::text::output::{Output, escape_path, print_stderr};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::cold_file::ColdKeyFile;
+use hypernode_cli_support::input::config::Layers;
+use hypernode_cli_support::input::file;
+use hypernode_cli_support::input::host_name::{self, parse_name};
+use hypernode_cli_support::input::invitation::Invitation;
+use hypernode_cli_support::input::join_target::JoinTarget;
+use hypernode_cli_support::text::network_summary::NetworkSummary;
+use hypernode_cli_support::text::output::{Output, escape_path, print_stderr};
 use hypernode_core::types::cold_key::ColdAnswer;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
@@ -25,7 +25,7 @@ use hypernode_node::settings::SettingKey;
 use hypernode_node::settings::contact::parse_contact;
 use hypernode_node::settings::mailbox::MailboxChoice;
 use hypernode_node::settings::value::parse_listen;
-use hypernode_services::first_boot::wish::WISH_BYTES_MAX;
+use hypernode_services::first_boot::setup_request::WISH_BYTES_MAX;
 use hypernode_services::new_node::cold_key::Takeover;
 use hypernode_services::new_node::outcome::{JoinStanding, NodeOutcome};
 use hypernode_services::new_node::{NewNode, NodeOptions, PagePort, parse_http_option, systemd};
@@ -100,14 +100,16 @@ impl Join {
     /// Creates the node and asks to join. If the node exists, only the request is repeated.
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         if self.force && self.cold_key.is_none() {
-            return Err(Failure::usage("--force goes with --cold-key"));
+            return Err(CommandError::usage("--force goes with --cold-key"));
         }
 
         if self.check {
             self.refuse_options_of_node()?;
         }
         if self.restore.is_some() && (self.name.is_some() || self.contact.is_some()) {
-            return Err(Failure::usage("with --restore, name and contact come from the backup"));
+            return Err(CommandError::usage(
+                "with --restore, name and contact come from the backup",
+            ));
         }
 
         let node = if self.restore.is_some() {
@@ -146,7 +148,7 @@ impl Join {
     }
 
     /// `--check` makes no node, so it fails if an option for one is given.
-    fn refuse_options_of_node(&self) -> Result<(), Failure> {
+    fn refuse_options_of_node(&self) -> Result<(), CommandError> {
         let given = [
             ("--name", self.name.is_some()),
             ("--contact", self.contact.is_some()),
@@ -157,7 +159,7 @@ impl Join {
             ("--peer", self.peer.is_some()),
         ];
         match given.iter().find(|(_, is_given)| *is_given) {
-            Some((option, _)) => Err(Failure::usage(format!("--check takes no {option}"))),
+            Some((option, _)) => Err(CommandError::usage(format!("--check takes no {option}"))),
             None => Ok(()),
         }
     }
@@ -186,7 +188,7 @@ impl Join {
         global: &GlobalOptions,
         node: &NewNode,
         out: &mut Output,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CommandError> {
         if node.config_existed {
             if self.mailbox.is_some() {
                 print_stderr(
@@ -208,9 +210,11 @@ impl Join {
         global: &GlobalOptions,
         invitation: &Invitation,
         out: &mut Output,
-    ) -> Result<NewNode, Failure> {
+    ) -> Result<NewNode, CommandError> {
         if self.peer.is_some() {
-            return Err(Failure::usage("--peer goes with --cold-key, or with a public network"));
+            return Err(CommandError::usage(
+                "--peer goes with --cold-key, or with a public network",
+            ));
         }
         let node = NewNode::prepare_to_join(self.options(), invitation.network_id)?;
         let name = match self.name {
@@ -227,9 +231,9 @@ impl Join {
         global: &GlobalOptions,
         path: &Path,
         out: &mut Output,
-    ) -> Result<NewNode, Failure> {
+    ) -> Result<NewNode, CommandError> {
         if self.name.is_some() || !self.invitation.is_empty() {
-            return Err(Failure::usage(
+            return Err(CommandError::usage(
                 "with --cold-key you keep your name, and need no invitation",
             ));
         }
@@ -267,9 +271,9 @@ impl Join {
         global: &GlobalOptions,
         network: &Network,
         out: &mut Output,
-    ) -> Result<NewNode, Failure> {
+    ) -> Result<NewNode, CommandError> {
         if self.mailbox.is_some() {
-            return Err(Failure::usage("--mailbox is not for the public network of a coin")
+            return Err(CommandError::usage("--mailbox is not for the public network of a coin")
                 .action("leave it out"));
         }
         if self.name.is_some() {
@@ -318,13 +322,17 @@ impl Join {
         Ok(node)
     }
 
-    fn with_backup(&self, global: &GlobalOptions, out: &mut Output) -> Result<NewNode, Failure> {
+    fn with_backup(
+        &self,
+        global: &GlobalOptions,
+        out: &mut Output,
+    ) -> Result<NewNode, CommandError> {
         let is_alone = !self.check && self.cold_key.is_none() && self.invitation.is_empty();
         let restore = match self.restore.as_deref() {
             Some("key") if is_alone => NewNode::restore_key,
             Some("cold-key") if is_alone => NewNode::restore_by_cold_key,
             _ => {
-                return Err(Failure::usage("--restore is for the setup page")
+                return Err(CommandError::usage("--restore is for the setup page")
                     .action("run `hypernode setup`, and choose your backup file there"));
             }
         };
@@ -347,15 +355,15 @@ impl Join {
     }
 }
 
-fn check_needs_public_network() -> Failure {
-    Failure::usage("--check goes with a join line or a network file")
+fn check_needs_public_network() -> CommandError {
+    CommandError::usage("--check goes with a join line or a network file")
 }
 
 fn print_standing(
     global: &GlobalOptions,
     standing: JoinStanding,
     out: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     if global.json {
         return out.json("join", &NodeOutcome::Joined(standing));
     }
@@ -371,7 +379,7 @@ fn print_summary(
     global: &GlobalOptions,
     network: &Network,
     out: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let summary = NetworkSummary::new(network);
     if global.json {
         return out.json("join.check", &summary);

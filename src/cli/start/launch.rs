@@ -4,10 +4,10 @@
 use std::path::Path;
 use std::process::Command;
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::text::output::{Output, print_stderr};
 use hypernode_services::new_node::systemd::is_service_config;
 
 use super::run::Run;
@@ -31,6 +31,10 @@ pub(super) fn start_with(run: Run, config: &Path, out: &mut Output) -> CommandRe
         print_stderr("the service has started");
         return Ok(Exit::Done);
     }
-    Err(Failure::new(Exit::Failed, "service", "the node is ready, but its service does not start")
-        .action("try `sudo systemctl start hypernode`, and see `journalctl -u hypernode`"))
+    Err(CommandError::new(
+        Exit::Failed,
+        "service",
+        "the node is ready, but its service does not start",
+    )
+    .action("try `sudo systemctl start hypernode`, and see `journalctl -u hypernode`"))
 }

@@ -2,8 +2,8 @@
 
 use std::io::{self, IsTerminal};
 
-use hypernode_base::failure::Failure;
-use hypernode_base::text::output::Output;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::text::output::Output;
 use hypernode_node::settings::mailbox::MailboxChoice;
 use hypernode_services::new_node::NewNode;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -22,7 +22,7 @@ pub(super) fn save_choice(
     given: Option<&MailboxChoice>,
     may_ask: bool,
     out: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let may_ask = may_ask && given.is_none() && io::stdin().is_terminal() && out.is_terminal();
     let answer = if may_ask { ask(out)? } else { None };
     match given.or(answer.as_ref()) {
@@ -32,7 +32,7 @@ pub(super) fn save_choice(
 }
 
 /// Returns `None` if nobody answers.
-fn ask(out: &mut Output) -> Result<Option<MailboxChoice>, Failure> {
+fn ask(out: &mut Output) -> Result<Option<MailboxChoice>, CommandError> {
     EXPLANATION.iter().try_for_each(|line| out.line(line))?;
     loop {
         out.text("Use the mailbox? [Y/n] ")?;

@@ -4,17 +4,17 @@
 use std::collections::BTreeSet;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::text::output::Output;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::text::output::Output;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::{
     Constants, Founder, GenesisRules, LedgerReader, LedgerRules, Listed, Network as Definition,
     Parameter, Parameters, Source,
 };
 use hypernode_core::types::pow::{AddressForms, Coin};
-use hypernode_node::documents::ListingDocument;
+use hypernode_node::api_types::ListingDocument;
 use hypernode_units::date::format_to_second;
 use hypernode_units::duration::words;
 use hypernode_units::number::parse_unsigned;
@@ -198,7 +198,7 @@ fn checkpoint_row(listed: &Listed) -> ListedRow {
     }
 }
 
-fn print(network: &Definition, out: &mut Output) -> Result<(), Failure> {
+fn print(network: &Definition, out: &mut Output) -> Result<(), CommandError> {
     let clock = network.clock;
     let slot = words(clock.slot_ms);
     let round = words(clock.round_ms());
@@ -288,7 +288,7 @@ impl Checkpoint {
         for setting in &self.parameter {
             let name = setting.split_once('=').map_or(setting.as_str(), |(name, _)| name);
             if !named.insert(name) {
-                return Err(Failure::usage(format!("--parameter names {name} twice")));
+                return Err(CommandError::usage(format!("--parameter names {name} twice")));
             }
             let is_setting = setting.split_once('=').is_some_and(|(name, value)| {
                 Parameter::named(name).is_some() && value.parse::<u32>().is_ok()
@@ -297,7 +297,7 @@ impl Checkpoint {
                 let names = Parameter::ALL.map(Parameter::name).join(", ");
                 let message =
                     format!("--parameter {setting}: expected NAME=NUMBER; there are {names}");
-                return Err(Failure::usage(message));
+                return Err(CommandError::usage(message));
             }
             path += &format!("&{setting}");
         }

@@ -6,16 +6,16 @@ use std::process::Command;
 use std::rc::Rc;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::config::{self, Layers};
-use hypernode_base::input::{network_file, parent};
-use hypernode_base::text::output::{escape_path, start_log};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::config::{self, Layers};
+use hypernode_cli_support::input::{network_file, parent};
+use hypernode_cli_support::text::output::{escape_path, start_log};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::network::key_comments;
 use hypernode_node::disk::file_permissions;
-use hypernode_node::driver::{self, AfterStop, Fresh, Launch, Reload, Rescue};
+use hypernode_node::driver::{self, AfterStop, Launch, Reload, ReloadedConfig, Rescue};
 use hypernode_node::engine::recording::Recorder;
 use hypernode_node::settings::{SettingKey, Settings};
 use hypernode_services::change::install;
@@ -64,7 +64,7 @@ impl Run {
     pub(crate) fn run(self, global: &GlobalOptions) -> CommandResult {
         let shapes_run = self.log.is_some() || self.record.is_some() || self.record_limit.is_some();
         if self.install_only && shapes_run {
-            return Err(Failure::usage(
+            return Err(CommandError::usage(
                 "--install-only takes no --log, --record or --record-limit",
             ));
         }
@@ -87,13 +87,14 @@ impl Run {
             (AfterStop::Restart, None) => Ok(Exit::Later),
             (AfterStop::Restart, Some(mut command)) => {
                 log::logger().flush();
-                let failure = Failure::new(Exit::Later, "restart", "the node cannot start itself");
+                let failure =
+                    CommandError::new(Exit::Later, "restart", "the node cannot start itself");
                 Err(failure.with_cause(&command.exec()).action("start it again"))
             }
         }
     }
 
-    fn run_plainly(self, global: &GlobalOptions) -> Result<AfterStop, Failure> {
+    fn run_plainly(self, global: &GlobalOptions) -> Result<AfterStop, CommandError> {
         let layers = self.config_layers(global)?;
         if self.install_only {
             install::configuration(&layers)?;
@@ -118,7 +119,7 @@ impl Run {
         global: &GlobalOptions,
         mut layers: Layers,
         rescue: Option<Rescue>,
-    ) -> Result<AfterStop, Failure> {
+    ) -> Result<AfterStop, CommandError> {
         layers.raw.set_by_flag("--log", SettingKey::Log, self.log.clone());
         let settings = load_settings(&layers)?;
         start_log(settings.log.general)?;
@@ -138,7 +139,7 @@ impl Run {
             ..Launch::new(settings.clone(), Timestamp::from_secs(built))
         };
         driver::run_node(launch, self.reload_callback(global, settings))
-            .map_err(|error| Failure::from_run_error("the node cannot run", &error))
+            .map_err(|error| CommandError::from_run_error("the node cannot run", &error))
     }
 
     /// The command that takes this process's place at a restart. It is always `run`, also after
@@ -171,10 +172,10 @@ impl Run {
         Some(command)
     }
 
-    fn recorder(&self) -> Result<Option<Recorder>, Failure> {
+    fn recorder(&self) -> Result<Option<Recorder>, CommandError> {
         let Some(dir) = &self.record else {
             if self.record_limit.is_some() {
-                return Err(Failure::usage("--record-limit needs --record DIRECTORY"));
+                return Err(CommandError::usage("--record-limit needs --record DIRECTORY"));
             }
             return Ok(None);
         };
@@ -183,13 +184,17 @@ impl Run {
             .map(Some)
             .map_err(|error| {
                 let exit = Exit::from_code(file_permissions::exit_code(&error));
-                Failure::new(exit, "recording", format!("cannot record in {}", escape_path(dir)))
-                    .with_cause(&error)
-                    .action("name a directory that the node's user can write")
+                CommandError::new(
+                    exit,
+                    "recording",
+                    format!("cannot record in {}", escape_path(dir)),
+                )
+                .with_cause(&error)
+                .action("name a directory that the node's user can write")
             })
     }
 
-    fn config_layers(&self, global: &GlobalOptions) -> Result<Layers, Failure> {
+    fn config_layers(&self, global: &GlobalOptions) -> Result<Layers, CommandError> {
         let mut layers = if self.rescue
             && let Some(config) = rescue::main_file(global.config())
         {
@@ -215,7 +220,11 @@ impl Run {
                 fresh.log.apply();
             }
             let later = started.changes_needing_restart(&fresh);
-            Ok(Fresh { network: Rc::unwrap_or_clone(fresh.network), log: fresh.log.general, later })
+            Ok(ReloadedConfig {
+                network: Rc::unwrap_or_clone(fresh.network),
+                log: fresh.log.general,
+                later,
+            })
         })
     }
 }
@@ -235,12 +244,12 @@ fn parse_recording_limit(text: &str) -> Result<u64, String> {
 }
 
 /// Validates the configuration, and refuses a network that has no founders.
-fn load_settings(layers: &Layers) -> Result<Settings, Failure> {
+fn load_settings(layers: &Layers) -> Result<Settings, CommandError> {
     let settings = layers.settings()?;
     let network = &settings.network;
     if network.founders.is_empty() {
         let message = format!("network {} is not launched yet: it has no founders", network.name);
-        return Err(Failure::new(Exit::Configuration, "not_launched", message).action(
+        return Err(CommandError::new(Exit::Configuration, "not_launched", message).action(
             "`hypernode devnet` makes a private network on this machine; for another, write a network file \
              with founders and name it in the configuration",
         ));

@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::input::config::Layers;
-use hypernode_base::input::config::raw::Raw;
-use hypernode_base::text::output::Output;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::config::Layers;
+use hypernode_cli_support::input::config::raw::Raw;
+use hypernode_cli_support::text::output::Output;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::network::ClockSource;
 use hypernode_node::settings::SettingKey;
@@ -65,13 +65,13 @@ impl Setup {
     pub(crate) fn run(self, out: &mut Output) -> CommandResult {
         let shapes_node = self.listen.is_some() || self.slot.is_some() || self.slots.is_some();
         if self.page_only && (shapes_node || self.dir.is_some()) {
-            return Err(Failure::usage("--page-only goes with --http and --clock only"));
+            return Err(CommandError::usage("--page-only goes with --http and --clock only"));
         }
 
         let (config, data_dir) = config_and_data_dir(self.dir.as_deref())?;
         let (layers, http) = self.layers(&config)?;
         let port =
-            layers.http()?.ok_or_else(|| Failure::usage("setup needs a page: give --http"))?;
+            layers.http()?.ok_or_else(|| CommandError::usage("setup needs a page: give --http"))?;
         let page = SetupPage {
             config: config.clone(),
             data_dir,
@@ -93,7 +93,7 @@ impl Setup {
 
     /// The settings of the page, and the text of its address. There is no configuration yet, but
     /// the environment counts, as it will for the node.
-    fn layers(&self, config: &Path) -> Result<(Layers, String), Failure> {
+    fn layers(&self, config: &Path) -> Result<(Layers, String), CommandError> {
         let mut raw = Raw::default();
         raw.set_by_flag(
             "--http",

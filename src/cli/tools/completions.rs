@@ -2,9 +2,9 @@
 //! same tables as the help.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::CommandResult;
-use hypernode_base::text::output::Output;
+use hypernode_cli_support::error::CommandResult;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::text::output::Output;
 
 use super::tree;
 

@@ -2,10 +2,10 @@
 //! for packages.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::input::config;
-use hypernode_base::text::output::Output;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::config;
+use hypernode_cli_support::text::output::Output;
 use hypernode_node::settings;
 
 use super::help;
@@ -116,12 +116,12 @@ fn main_page(entries: &[CommandEntry]) -> String {
 }
 
 /// Renders the page hypernode-COMMAND(1).
-fn command_page(entries: &[CommandEntry], name: &str) -> Result<String, Failure> {
+fn command_page(entries: &[CommandEntry], name: &str) -> Result<String, CommandError> {
     let (program, commands) = entries.split_first().expect("the program itself comes first");
     let mut own = commands.iter().filter(|entry| entry.words.first() == Some(&name)).peekable();
     let Some(first) = own.peek() else {
         let known = program.subcommand_names().join(", ");
-        return Err(Failure::usage(format!("there is no command {name:?}"))
+        return Err(CommandError::usage(format!("there is no command {name:?}"))
             .action(format!("name one of {known}")));
     };
 

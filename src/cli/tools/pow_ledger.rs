@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::period;
-use hypernode_base::text::output::Output;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::period;
+use hypernode_cli_support::text::output::Output;
 use hypernode_core::types::clock::Timestamp;
-use hypernode_core::types::pow::{OrderKind, units_of_decimal};
-use hypernode_node::disk::ledger::{DummyError, DummyLedger, Sent};
+use hypernode_core::types::pow::{RegistryRequestKind, units_of_decimal};
+use hypernode_node::disk::ledger::{DummyError, DummyLedger, DummyTransaction};
 use hypernode_node::host::clock::SystemClock;
 use hypernode_services::devnet::ledger::{FEE, ledger_failure, registry_transaction};
 use hypernode_units::duration;
@@ -160,18 +160,20 @@ impl PowLedger {
             Action::New(New { at, file }) => (DummyLedger::create(&file, time_or_now(at)), file),
             Action::Mine(mine) if mine.blocks > POW_BLOCKS_PER_COMMAND_MAX => {
                 let message = format!("--blocks: at most {POW_BLOCKS_PER_COMMAND_MAX} at once");
-                return Err(Failure::usage(message));
+                return Err(CommandError::usage(message));
             }
             Action::Mine(mine) => (mine.run(), mine.file),
             Action::Pay(Pay { from, to, amount, file }) => {
                 (send(&file, &payment(from, to, &amount)?), file)
             }
-            Action::Register(Register { owner, data, file }) => {
-                (send(&file, &registry_transaction(owner, OrderKind::Register, data)), file)
-            }
-            Action::Unregister(Unregister { sender, data, file }) => {
-                (send(&file, &registry_transaction(sender, OrderKind::Unregister, data)), file)
-            }
+            Action::Register(Register { owner, data, file }) => (
+                send(&file, &registry_transaction(owner, RegistryRequestKind::Register, data)),
+                file,
+            ),
+            Action::Unregister(Unregister { sender, data, file }) => (
+                send(&file, &registry_transaction(sender, RegistryRequestKind::Unregister, data)),
+                file,
+            ),
             Action::Rollback(Rollback { blocks, file }) => (roll_back(&file, blocks), file),
         };
 
@@ -210,17 +212,28 @@ fn roll_back(file: &Path, blocks: u64) -> Result<DummyLedger, DummyError> {
     Ok(ledger)
 }
 
-fn send(file: &Path, sent: &Sent) -> Result<DummyLedger, DummyError> {
+fn send(file: &Path, sent: &DummyTransaction) -> Result<DummyLedger, DummyError> {
     let ledger = DummyLedger::open(file)?;
     ledger.send(sent)?;
     Ok(ledger)
 }
 
-fn payment(sender: String, recipient: String, coins: &str) -> Result<Sent, Failure> {
+fn payment(
+    sender: String,
+    recipient: String,
+    coins: &str,
+) -> Result<DummyTransaction, CommandError> {
     let amount = units_of_decimal(coins).filter(|units| *units >= 0).ok_or_else(|| {
-        Failure::usage(format!("--amount: {coins:?} is no amount of coins, such as 12.5"))
+        CommandError::usage(format!("--amount: {coins:?} is no amount of coins, such as 12.5"))
     })?;
-    Ok(Sent { sender, recipient, amount, fee: FEE, operation: String::new(), data: String::new() })
+    Ok(DummyTransaction {
+        sender,
+        recipient,
+        amount,
+        fee: FEE,
+        operation: String::new(),
+        data: String::new(),
+    })
 }
 
 fn time_or_now(at: Option<u64>) -> Timestamp {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use hypernode_base::text::spelling::closest;
+use hypernode_cli_support::text::spelling::closest;
 
 use super::tree::{self, CommandEntry};
 use crate::cli::taken_options;

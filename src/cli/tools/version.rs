@@ -1,9 +1,9 @@
 //! `version`: what this binary is.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::failure::CommandResult;
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::text::output::Output;
+use hypernode_cli_support::error::CommandResult;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::text::output::Output;
 use serde::Serialize;
 
 use crate::side_products::SIDE_PRODUCTS;

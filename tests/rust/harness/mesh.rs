@@ -20,7 +20,7 @@ use std::time::UNIX_EPOCH;
 
 use blake2::digest::consts::U32;
 use blake2::{Blake2b, Digest};
-use hypernode_core::contract::event::{Answer, Input, Request, RequestId, WriteOrder};
+use hypernode_core::contract::event::{Answer, Input, Request, RequestId, WriteRequest};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::snapshot::{self, Snapshot};
 use hypernode_core::contract::status::Status;
@@ -36,7 +36,7 @@ use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{Network, Profile};
 use hypernode_node::disk::lmdb::Store;
 use hypernode_node::disk::sign_state_file::SignStateFile;
-use hypernode_node::engine::{Engine, Parts};
+use hypernode_node::engine::{Engine, EngineParts};
 use hypernode_node::virtual_node::VirtualNode;
 
 use super::folder::Folder;
@@ -179,7 +179,7 @@ impl Mesh {
     /// Lets a node run in virtual time.
     pub fn open(&mut self, node: usize, keep: Keep) {
         let (dir, id) = (self.dir(node), self.network.id());
-        let parts = Parts {
+        let parts = EngineParts {
             store: Store::open(&dir.join("data"), id, 1 << 26).unwrap(),
             guard: SignStateFile::open(&dir.join("sign"), id, key(node).public()).unwrap(),
             network: self.network.clone(),
@@ -344,7 +344,7 @@ impl Mesh {
     }
 
     fn write_into(&mut self, node: usize, topic: &str, content: String) {
-        let order = WriteOrder { topic: topic.to_owned(), content, number: None, key: None };
+        let order = WriteRequest { topic: topic.to_owned(), content, number: None, key: None };
         self.request(node, Request::Write(Box::new(order)));
     }
 

@@ -178,7 +178,8 @@ fn example_configuration_equals_file_in_repository_and_is_valid() {
         unset.map(|row| row["key"].as_str().unwrap()).fold(EXAMPLE.to_owned(), |text, key| {
             text.replace(&format!("# {key} ="), &format!("{key} ="))
         });
-    fs::write(folder.path().join("network.toml"), include_str!("../../../config/coin.toml")).unwrap();
+    fs::write(folder.path().join("network.toml"), include_str!("../../../config/coin.toml"))
+        .unwrap();
     // Only UTC is known without tzdata.
     fs::write(&config, whole.replace("Europe/Berlin", "UTC")).unwrap();
     good(&["config", "check", "--config", &config]);
@@ -205,7 +206,7 @@ fn configuration_is_found_wherever_it_is_named_and_in_the_present_directory() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("hypernode.toml"), "api_socket = \"here.sock\"\n").unwrap();
     fs::write(folder.path().join("other.toml"), "api_socket = \"other.sock\"\n").unwrap();
-    let is_installed = std::path::Path::new(hypernode_base::input::config::FILE).exists();
+    let is_installed = std::path::Path::new(hypernode_cli_support::input::config::FILE).exists();
     for (line, socket) in [
         ("members admit ben --config other.toml --json", "other.sock"),
         ("--json --config=other.toml members admit ben", "other.sock"),

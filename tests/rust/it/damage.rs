@@ -13,7 +13,7 @@ use std::path::Path;
 
 use hypernode_core::contract::note::MissReason;
 use hypernode_core::contract::tables::{
-    Batch, DutyRecord, MainRecord, Overlay, Reader, StoredHeader, StoredSeal, Table, duty_key,
+    Batch, DbView, DutyRecord, MainRecord, Overlay, StoredHeader, StoredSeal, Table, duty_key,
     evidence_key, height_key, index_key, point_key, pool_key,
 };
 use hypernode_core::rules::sealed::Anchor;
@@ -21,7 +21,7 @@ use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::hash::{Hash, hash};
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::seal::{Quorum, Seal};
-use hypernode_node::disk::lmdb::{Depth, Flaw, Store, inspect};
+use hypernode_node::disk::lmdb::{DamageFinding, Depth, Store, inspect};
 
 use crate::disk;
 use crate::harness::cli::{bad, bad_json, good, json, run, stderr, stdout};
@@ -93,7 +93,7 @@ fn seal(overlay: &mut Overlay<'_>, anchor: &Anchor) {
 /// A database without anything in it.
 struct EmptyDatabase;
 
-impl Reader for EmptyDatabase {
+impl DbView for EmptyDatabase {
     fn get(&self, _: Table, _: &[u8]) -> Option<Vec<u8>> {
         None
     }
@@ -110,12 +110,12 @@ fn sample() -> Sample {
 }
 
 /// What is wrong with the database of the sample in this directory.
-fn flaws(dir: &Path, network: Hash) -> Vec<Flaw> {
+fn flaws(dir: &Path, network: Hash) -> Vec<DamageFinding> {
     inspect(dir, Some(network), Depth::Records, &mut |_, _| {}).unwrap().flaws.kept
 }
 
 /// All that the node can read, as one hash, and how often two ways of reading it differ.
-fn digest(reader: &dyn Reader) -> Hash {
+fn digest(reader: &dyn DbView) -> Hash {
     let mut all: BTreeMap<(Table, Vec<u8>), Vec<u8>> = BTreeMap::new();
     let mut odd = 0;
     for table in Table::ALL {

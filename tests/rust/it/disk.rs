@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use hypernode_core::contract::tables::{Batch, Reader, Table};
+use hypernode_core::contract::tables::{Batch, DbView, Table};
 
 /// Records by table and key.
 pub type Content = BTreeMap<(Table, Vec<u8>), Vec<u8>>;
@@ -59,7 +59,7 @@ pub fn words(output: &Output) -> String {
 }
 
 /// All that a database holds.
-pub fn content(reader: &dyn Reader) -> Content {
+pub fn content(reader: &dyn DbView) -> Content {
     let mut all = Content::new();
     for table in Table::ALL {
         let mut from = Vec::new();

@@ -154,7 +154,7 @@ fn unreadable_halt_record_can_be_cleared() {
     assert!(good(dir.path(), &["clear"]).contains("nothing to clear"));
     let store = store(dir.path());
     let reader = store.reader();
-    let left = hypernode_core::contract::tables::Reader::get(&reader, Table::Halt, b"halt");
+    let left = hypernode_core::contract::tables::DbView::get(&reader, Table::Halt, b"halt");
     assert_eq!(left, None);
     reader.finish().unwrap();
 }

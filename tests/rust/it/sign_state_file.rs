@@ -253,7 +253,7 @@ fn deleted_file_is_noticed() {
         guard.state().protection
     };
     assert!(matches!(SignStateFile::look(dir.path()), Err(SignStateError::Missing { .. })));
-    let held = SignStateFile::open_held(dir.path(), NETWORK, KEY);
+    let held = SignStateFile::open_existing(dir.path(), NETWORK, KEY);
     assert!(matches!(held, Err(SignStateError::Missing { .. })));
     assert_eq!(look(), ProtectionState::New);
     fs::remove_file(dir.path().join("sign-state")).unwrap();

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use hypernode_core::contract::tables::{Batch, Overlay, Reader, Table};
+use hypernode_core::contract::tables::{Batch, DbView, Overlay, Table};
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::key::PublicKey;
@@ -314,7 +314,7 @@ impl Model {
     }
 }
 
-impl Reader for Model {
+impl DbView for Model {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
         self.0.get(&(table, key.to_vec())).cloned()
     }
@@ -355,7 +355,7 @@ fn random_batch() -> impl Strategy<Value = Batch> {
 }
 
 /// Asserts that both give the same answers to every question about these keys.
-fn assert_alike(one: &dyn Reader, other: &dyn Reader, keys: &[Vec<u8>]) {
+fn assert_alike(one: &dyn DbView, other: &dyn DbView, keys: &[Vec<u8>]) {
     for table in Table::ALL {
         assert_eq!(one.last(table), other.last(table), "last of {table:?}");
         assert_eq!(one.next(table, &[]), other.next(table, &[]), "first of {table:?}");

@@ -19,7 +19,7 @@ use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::codec;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::member_test::{Outcome, TestReport};
-use hypernode_core::types::message::{HEADERS_MAX, Hello, Message, SEALS_BYTES_MAX, Tip};
+use hypernode_core::types::message::{HEADERS_MAX, Hello, PeerMessage, SEALS_BYTES_MAX, Tip};
 use hypernode_core::types::point::Point;
 use hypernode_core::types::seal::Seal;
 use hypernode_core::types::tx::{Body, Tx};
@@ -52,8 +52,8 @@ pub fn record(count: usize) -> Recording {
             (now, input) = answers.pop_front().expect("it has a time");
             recording.add(now, &input);
         }
-        for effect in member.step(now, input) {
-            let events = day.react(&coin, effect, clock.origin.plus(now));
+        for output in member.step(now, input) {
+            let events = day.react(&coin, output, clock.origin.plus(now));
             answers.extend(events.into_iter().map(|it| (now + ROUND_TRIP_MS, it)));
         }
     }
@@ -97,43 +97,46 @@ impl Day {
         day
     }
 
-    /// What the peers do about an effect of the member.
-    fn react(&self, coin: &Coin, effect: Output, now: Timestamp) -> Vec<Input> {
-        if let Output::Dial { endpoint } = effect {
+    /// What the peers do about an output of the member.
+    fn react(&self, coin: &Coin, output: Output, now: Timestamp) -> Vec<Input> {
+        if let Output::Dial { endpoint } = output {
             let index = coin.member_at(endpoint);
             let (peer, channel) = (PeerId(index as u64), numbered_hash("channel", index as u64));
             let id = coin.network.id();
             let hello = Hello::sign(&coin.keys[index], &id, (&channel, false), &coin.verifier);
             return vec![
                 Input::Connected { peer, endpoint, dialled: true, channel },
-                received(peer, Message::Hello(hello)),
-                received(peer, Message::Tip(self.tip())),
+                received(peer, PeerMessage::Hello(hello)),
+                received(peer, PeerMessage::Tip(self.tip())),
             ];
         }
-        let Output::Send { peers, message } = effect else { return Vec::new() };
+        let Output::Send { peers, message } = output else { return Vec::new() };
         let Some(answer) = self.answer(&message, now) else { return Vec::new() };
         peers.into_iter().map(|peer| received(peer, answer.clone())).collect()
     }
 
-    fn answer(&self, question: &Message, now: Timestamp) -> Option<Message> {
+    fn answer(&self, question: &PeerMessage, now: Timestamp) -> Option<PeerMessage> {
         let position = |number: u64| usize::try_from(number).expect("it is small");
         Some(match *question {
-            Message::Ping { nonce } => Message::Pong { nonce, clock: now },
-            Message::Find { request, ref locator } => {
-                Message::Intersect { request, point: locator[0] }
+            PeerMessage::Ping { nonce } => PeerMessage::Pong { nonce, clock: now },
+            PeerMessage::Find { request, ref locator } => {
+                PeerMessage::Intersect { request, point: locator[0] }
             }
-            Message::WantHeaders { request, above } => {
+            PeerMessage::WantHeaders { request, above } => {
                 let blocks = self.blocks[position(above.height.0)..].iter().take(HEADERS_MAX);
-                Message::Headers { request, headers: blocks.map(|it| it.header.clone()).collect() }
+                PeerMessage::Headers {
+                    request,
+                    headers: blocks.map(|it| it.header.clone()).collect(),
+                }
             }
-            Message::WantBodies { request, ref points } => {
+            PeerMessage::WantBodies { request, ref points } => {
                 let body = |at: &Point| self.blocks[position(at.height.0 - 1)].messages.clone();
-                Message::Bodies { request, bodies: points.iter().map(body).collect() }
+                PeerMessage::Bodies { request, bodies: points.iter().map(body).collect() }
             }
-            Message::WantSeals { request, after } => {
+            PeerMessage::WantSeals { request, after } => {
                 let fitting = SEALS_BYTES_MAX / codec::encode(&self.seals[0]).len() - 1;
                 let seals = self.seals[position(after)..].iter().take(fitting);
-                Message::Seals { request, seals: seals.cloned().collect() }
+                PeerMessage::Seals { request, seals: seals.cloned().collect() }
             }
             _ => return None,
         })
@@ -178,6 +181,6 @@ fn messages(coin: &Coin, round: Round, before: &Plan) -> Vec<IdentifiedTx> {
     heartbeats.chain(reports).collect()
 }
 
-fn received(peer: PeerId, message: Message) -> Input {
+fn received(peer: PeerId, message: PeerMessage) -> Input {
     Input::Received { peer, bytes: length(&message.to_frame()), message: Rc::new(message) }
 }

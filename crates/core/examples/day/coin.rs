@@ -12,7 +12,9 @@ use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::{Hash, hash};
 use hypernode_core::types::key::{SecretKey, Verifier};
 use hypernode_core::types::network::Network;
-use hypernode_core::types::pow::{COIN, Order, OrderKind, PowAddress, PowBlock, PowRow};
+use hypernode_core::types::pow::{
+    COIN, PowAddress, PowBlock, PowRow, RegistryRequest, RegistryRequestKind,
+};
 use hypernode_core::types::seal::{Quorum, Step, Vote};
 
 pub const POW_BLOCK_MS: u64 = 60_000;
@@ -90,7 +92,12 @@ impl Coin {
         let owner = PowAddress(*digest.0.first_chunk().expect("a hash is longer"));
         let address = self.network.address_of(&self.keys[index].public());
         let data = format!("{}:{address}", endpoint(index));
-        let order = Order { height: 1, sender: owner.to_string(), kind: OrderKind::Register, data };
+        let order = RegistryRequest {
+            height: 1,
+            sender: owner.to_string(),
+            kind: RegistryRequestKind::Register,
+            data,
+        };
         let empty = PowRow { sender: None, recipient: None, sent: 0, received: 0, order: None };
         [
             PowRow { recipient: Some(owner), received: 10_000 * COIN, ..empty.clone() },

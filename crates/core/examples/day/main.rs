@@ -10,7 +10,6 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "figures and progress")]
 #![allow(clippy::disallowed_methods, reason = "it takes arguments, and keeps files")]
-#![allow(clippy::disallowed_types, reason = "its figures are floats")]
 
 mod catch_up;
 mod coin;

@@ -5,7 +5,7 @@ use std::ops::Bound;
 
 use hypernode_core::contract::event::{Input, Output};
 use hypernode_core::contract::limits::Limits;
-use hypernode_core::contract::tables::{Batch, Reader, Table};
+use hypernode_core::contract::tables::{Batch, DbView, Table};
 use hypernode_core::node::{Node, Setup};
 use hypernode_core::types::clock::{Monotonic, Now, Timestamp};
 use hypernode_core::types::key::Verifier;
@@ -107,7 +107,7 @@ fn now(wall_at_origin: Timestamp, time: u64) -> Now {
     Now { wall: wall_at_origin.plus(time), mono: Monotonic(time), synchronised: true }
 }
 
-impl Reader for Disk {
+impl DbView for Disk {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
         self.0[table as usize].get(key).cloned()
     }

@@ -7,7 +7,7 @@ use std::{fs, io};
 
 use hypernode_core::contract::event::{Input, Output, PeerId};
 use hypernode_core::types::codec;
-use hypernode_core::types::message::{FRAME_HEAD, Message};
+use hypernode_core::types::message::{FRAME_HEAD, PeerMessage};
 use serde::{Deserialize, Serialize};
 
 use crate::coin::Coin;
@@ -91,7 +91,7 @@ impl Recorded {
             Recorded::Frame { peer, kind, frame } => (*peer, *kind, frame),
             Recorded::Json(text) => return serde_json::from_str(text).ok(),
         };
-        let message = Rc::new(Message::from_body(kind, &frame[FRAME_HEAD..]).ok()??);
+        let message = Rc::new(PeerMessage::from_body(kind, &frame[FRAME_HEAD..]).ok()??);
         Some(Input::Received { peer, message, bytes: length(frame) })
     }
 }

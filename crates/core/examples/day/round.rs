@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hypernode_core::contract::event::{Fault, Input, Output, PeerId};
+use hypernode_core::contract::event::{Blame, Input, Output, PeerId};
 
 use crate::coin::{Coin, POW_BLOCK_MS, endpoint, numbered_hash};
 use crate::member::{MEASURED, Member};
@@ -106,7 +106,7 @@ impl World {
             Output::Close { peer, .. } => {
                 self.ends.remove(&peer);
                 let peer = other_end(peer);
-                self.send(peer, Input::Disconnected { peer, fault: Fault::None });
+                self.send(peer, Input::Disconnected { peer, fault: Blame::None });
             }
             _ => {}
         }

@@ -49,7 +49,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 
-use crate::contract::tables::{self, Overlay, Reader};
+use crate::contract::tables::{self, DbView, Overlay};
 use crate::finality::newest::NewestSeals;
 use crate::rules::chain::ChainWeight;
 use crate::rules::refusal::Refusal;
@@ -63,7 +63,7 @@ use crate::types::evidence::Evidence;
 use crate::types::hash::BlockHash;
 use crate::types::header::SignedHeader;
 use crate::types::key::Verifier;
-use crate::types::message::reserve::Refused;
+use crate::types::message::reserve::RefusedAuthors;
 use crate::types::network::Network;
 use crate::types::point::{Point, SealRef};
 use crate::types::tx::Tx;
@@ -118,16 +118,16 @@ pub enum HeaderVerdict {
 
 /// A block that joined or left the best chain, with its messages.
 #[derive(Debug, Clone)]
-pub struct Moved {
+pub struct MovedBlock {
     pub point: Point,
     pub body: Rc<BlockBody>,
 }
 
 /// What one event did to the best chain.
 #[derive(Debug, Default)]
-pub struct Change {
-    pub undone: Vec<Moved>,
-    pub applied: Vec<Moved>,
+pub struct ChainChange {
+    pub undone: Vec<MovedBlock>,
+    pub applied: Vec<MovedBlock>,
     pub refused: Vec<(Point, Refusal)>,
     /// Seals adopted: their blocks are on the best chain, and their state is ours.
     pub sealed: Vec<Checkpoint>,
@@ -202,7 +202,7 @@ impl Chain {
     }
 
     /// Whether a block is known, in memory or in the database.
-    pub fn knows(&self, point: &Point, db: &dyn Reader) -> bool {
+    pub fn knows(&self, point: &Point, db: &dyn DbView) -> bool {
         self.entry(&point.hash).is_some()
             || *point == self.store.tree.genesis().point
             || tables::header(db, point).is_some()
@@ -358,7 +358,7 @@ impl Chain {
         parent: &ChainTip,
         proven: bool,
         seen: Monotonic,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) {
         let fields = &header.header;
         let anchor = parent.as_parent().anchor_of(fields.round);
@@ -423,22 +423,22 @@ impl Chain {
     }
 
     /// Whether a block is on the best chain.
-    pub fn is_main(&self, point: &Point, db: &dyn Reader) -> bool {
+    pub fn is_main(&self, point: &Point, db: &dyn DbView) -> bool {
         self.best.contains(point, db)
     }
 
     /// The block of the best chain at a height.
-    pub fn main_at(&self, height: Height, db: &dyn Reader) -> Option<Point> {
+    pub fn main_at(&self, height: Height, db: &dyn DbView) -> Option<Point> {
         self.best.at(height, db)
     }
 
     /// Whether the chain that ends in this block is better than ours.
-    pub fn is_better_than_ours(&self, entry: &Entry, db: &dyn Reader) -> bool {
+    pub fn is_better_than_ours(&self, entry: &Entry, db: &dyn DbView) -> bool {
         self.store.is_better(&entry.as_tip(), self.best.tip(), db)
     }
 
     /// The round of a block, if the block is here with all blocks below it down to the newest seal.
-    pub fn round_of_full(&self, point: &Point, db: &dyn Reader) -> Option<Round> {
+    pub fn round_of_full(&self, point: &Point, db: &dyn DbView) -> Option<Round> {
         if let Some(entry) = self.entry(&point.hash) {
             return (entry.full && entry.point == *point).then_some(entry.header.header.round);
         }
@@ -452,7 +452,7 @@ impl Chain {
 
     /// How a block is connected with the best chain. `None` when it or an ancestor is not here, or
     /// when it leaves the best chain below the newest adopted seal.
-    fn path_to(&self, point: &Point, db: &dyn Reader) -> Option<ForkPath> {
+    fn path_to(&self, point: &Point, db: &dyn DbView) -> Option<ForkPath> {
         let mut blocks = Vec::new();
         let mut fork = *point;
         while !self.is_main(&fork, db) {
@@ -472,7 +472,11 @@ impl Chain {
     }
 
     /// Declines the blocks that come with records of these writers from now on.
-    pub(crate) fn set_declined_writers(&mut self, writers: BTreeSet<Refused>, db: &dyn Reader) {
+    pub(crate) fn set_declined_writers(
+        &mut self,
+        writers: BTreeSet<RefusedAuthors>,
+        db: &dyn DbView,
+    ) {
         if self.declined.set_writers(writers) {
             self.revision += 1;
             self.choose_reorg_target(db);

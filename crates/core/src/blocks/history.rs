@@ -7,7 +7,7 @@
 //! Pruning keeps the siblings on each kept block's path. A single block is a subtree of level 0.
 
 use crate::contract::pruned;
-use crate::contract::tables::{self, Overlay, Reader, Table};
+use crate::contract::tables::{self, DbView, Overlay, Table};
 use crate::types::clock::Height;
 use crate::types::hash::Hash;
 use crate::types::merkle::{GrowingTree, Inclusion, join, left_subtree_size};
@@ -31,7 +31,7 @@ pub fn remove(db: &mut Overlay, height: Height) {
 
 /// The path from a block to the root over the first `size` blocks. `None` when the chain is not so
 /// long.
-pub fn inclusion(db: &dyn Reader, height: Height, size: u64) -> Option<Inclusion> {
+pub fn inclusion(db: &dyn DbView, height: Height, size: u64) -> Option<Inclusion> {
     Inclusion::find(height.0.checked_sub(1)?, size, |from, size| subtree_root(db, from, size))
 }
 
@@ -100,7 +100,7 @@ pub(crate) fn store_node(db: &mut Overlay, last: Height, level: u8, root: &Hash)
 
 /// The stored subtree roots that end at a height or above: last height, level and hash.
 pub(crate) fn stored_subtree_roots(
-    db: &dyn Reader,
+    db: &dyn DbView,
     from: Height,
 ) -> impl Iterator<Item = (Height, u8, Hash)> {
     tables::entries(db, Table::History, tables::height_key(from)).filter_map(|(key, value)| {
@@ -110,7 +110,7 @@ pub(crate) fn stored_subtree_roots(
 }
 
 /// The root over the `size` blocks above the height `from`.
-fn subtree_root(db: &dyn Reader, from: u64, size: u64) -> Option<Hash> {
+fn subtree_root(db: &dyn DbView, from: u64, size: u64) -> Option<Hash> {
     if size == 1
         && let Some(hash) = tables::main_hash(db, Height(from + 1))
     {
@@ -127,7 +127,7 @@ fn subtree_root(db: &dyn Reader, from: u64, size: u64) -> Option<Hash> {
     if size > 1 { root_from_children(db, from, size) } else { None }
 }
 
-fn root_from_children(db: &dyn Reader, from: u64, size: u64) -> Option<Hash> {
+fn root_from_children(db: &dyn DbView, from: u64, size: u64) -> Option<Hash> {
     let left = left_subtree_size(size);
     Some(join(&subtree_root(db, from, left)?, &subtree_root(db, from + left, size - left)?))
 }

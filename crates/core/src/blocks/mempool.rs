@@ -29,7 +29,7 @@ use crate::types::block::BlockBody;
 use crate::types::clock::{Round, Timestamp};
 use crate::types::codec;
 use crate::types::hash::TxId;
-use crate::types::message::reserve::Refused;
+use crate::types::message::reserve::RefusedAuthors;
 use crate::types::tx::{Body, Tx, TxKey};
 use waiting_records::WaitingRecords;
 
@@ -374,7 +374,7 @@ impl Mempool {
     }
 
     /// From now on the records of these writers do not count as waiting for a block.
-    pub(crate) fn set_refused_writers(&mut self, writers: BTreeSet<Refused>) {
+    pub(crate) fn set_refused_writers(&mut self, writers: BTreeSet<RefusedAuthors>) {
         self.records.refused = writers;
     }
 

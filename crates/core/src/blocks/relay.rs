@@ -41,7 +41,7 @@ use crate::types::codec;
 use crate::types::hash::{BlockHash, TxId};
 use crate::types::header::SignedHeader;
 use crate::types::message::compact::{Positions, Series};
-use crate::types::message::{IDS_MAX, Message};
+use crate::types::message::{IDS_MAX, PeerMessage};
 use crate::types::point::Point;
 use crate::types::record::LONG_CONTENT_MAX;
 use crate::types::tx::{Body, TX_BYTES_MAX, Tx};
@@ -109,7 +109,7 @@ pub(crate) struct Relay {
     pending: BTreeMap<BlockHash, PendingBlock>,
     refused: VecDeque<TxId>,
     last_asked_block: Option<BlockHash>,
-    last_announcement: Option<(BlockHash, Message)>,
+    last_announcement: Option<(BlockHash, PeerMessage)>,
     /// The budget for pushing records over relayed connections.
     relayed_pushes: Allowance,
 }
@@ -328,7 +328,10 @@ impl Relay {
     ) {
         if self.last_asked_block != Some(tip.hash) {
             self.last_asked_block = Some(tip.hash);
-            ctx.out.send(peer, Message::Find { request: ANNOUNCEMENT_REQUEST, locator: vec![tip] });
+            ctx.out.send(
+                peer,
+                PeerMessage::Find { request: ANNOUNCEMENT_REQUEST, locator: vec![tip] },
+            );
         }
     }
 
@@ -352,12 +355,12 @@ impl Relay {
         }
 
         for id in &to {
-            if let Some(peer) = peers.notes_mut(*id) {
-                peer.holds_block(hash);
+            if let Some(peer) = peers.peer_mut_uncounted(*id) {
+                peer.mark_has_block(hash);
             }
         }
 
-        let announcement = Message::NewBlock { header: header.clone(), ids };
+        let announcement = PeerMessage::NewBlock { header: header.clone(), ids };
         self.last_announcement = Some((hash, announcement.clone()));
         ctx.out.broadcast(to.clone(), announcement);
         to
@@ -454,7 +457,7 @@ impl Relay {
         for id in ids {
             self.mark_holder(id, to);
         }
-        ctx.out.send(to, Message::Messages(list));
+        ctx.out.send(to, PeerMessage::Messages(list));
     }
 }
 

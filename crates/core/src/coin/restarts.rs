@@ -26,11 +26,11 @@ use super::trust_lists::{SIGNATURE_COST_BYTES, TrustLists, charge_member};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::pruned::{self, Floor};
-use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
+use crate::contract::tables::{self, DbView, Overlay, RowKind, Table};
 use crate::p2p::peers::{Peer, Peers};
 use crate::types::checkpoint::{Checkpoint, voters_digest};
 use crate::types::hash::Hash;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::message::restart::{Restart, RestartMessage, VoidedRestart};
 use crate::types::network::trust_list::{ListMark, RESTARTS_MAX};
 use crate::types::network::{Listed, Network};
@@ -76,13 +76,13 @@ pub(crate) enum RestartStanding {
 
 /// The network as a node with this database sees it: the file, and the trust lists and restarts
 /// that it has stored.
-pub fn with_stored_restarts(file: &Network, db: &dyn Reader) -> Rc<Network> {
+pub fn with_stored_restarts(file: &Network, db: &dyn DbView) -> Rc<Network> {
     Restarts::open(&TrustLists::open(Rc::new(file.clone()), db), db).network
 }
 
 impl Restarts {
     /// Reads the stored restarts, and judges each by the trust list in force.
-    pub(crate) fn open(lists: &TrustLists, db: &dyn Reader) -> Restarts {
+    pub(crate) fn open(lists: &TrustLists, db: &dyn DbView) -> Restarts {
         let trusted = lists.network().clone();
         let file = without_voided_checkpoints(lists);
         let mut restarts = Restarts {
@@ -376,7 +376,7 @@ impl Restarts {
     }
 
     /// Remembers a restart, and finds out whether our chain rests on it.
-    fn learn(&mut self, checkpoint: Checkpoint, standing: RestartStanding, db: &dyn Reader) {
+    fn learn(&mut self, checkpoint: Checkpoint, standing: RestartStanding, db: &dyn DbView) {
         let id = checkpoint.id();
         let is_adopted = match tables::seal(db, checkpoint.index) {
             _ if checkpoint.index > self.adopted_index => false,
@@ -458,7 +458,7 @@ fn excludes(one: &Checkpoint, other: &Checkpoint) -> bool {
 }
 
 /// The index of the newest round seal that a database has adopted.
-fn newest_adopted_index(db: &dyn Reader) -> u64 {
+fn newest_adopted_index(db: &dyn DbView) -> u64 {
     let key = db.last(Table::States).and_then(|(key, _)| key.try_into().ok());
     key.map_or(0, u64::from_be_bytes)
 }
@@ -474,7 +474,7 @@ fn counts_on(network: &Network, restart: &Restart) -> bool {
 }
 
 /// The restarts in a database, in the order of their arrival.
-pub fn stored_restarts(db: &dyn Reader) -> Vec<Restart> {
+pub fn stored_restarts(db: &dyn DbView) -> Vec<Restart> {
     pruned::rows(db, RowKind::Restart, &[]).map(|(_, restart)| restart).collect()
 }
 
@@ -487,5 +487,5 @@ fn row_key(position: usize) -> [u8; 8] {
 }
 
 fn send(ctx: &mut EventContext, peers: Vec<PeerId>, message: RestartMessage) {
-    ctx.out.broadcast(peers, Message::Restart(message));
+    ctx.out.broadcast(peers, PeerMessage::Restart(message));
 }

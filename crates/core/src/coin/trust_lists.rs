@@ -21,11 +21,11 @@ use std::rc::Rc;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::pruned;
-use crate::contract::tables::{Overlay, Reader, RowKind};
+use crate::contract::tables::{DbView, Overlay, RowKind};
 use crate::p2p::peers::{Peer, Peers};
 use crate::types::codec;
 use crate::types::hash::Hash;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::message::trust::{TrustMessage, TrustSummary};
 use crate::types::network::rival_changes::RivalChanges;
 use crate::types::network::trust_list::{ListMark, SignedList, TRUST_LISTS_MAX, TrustList};
@@ -55,7 +55,7 @@ pub(crate) struct TrustLists {
 }
 
 impl TrustLists {
-    pub(crate) fn open(file: Rc<Network>, db: &dyn Reader) -> TrustLists {
+    pub(crate) fn open(file: Rc<Network>, db: &dyn DbView) -> TrustLists {
         let file_digest = ListMark::of(&file).map(|mark| mark.digest);
         let mut lists = TrustLists {
             file_digest,
@@ -280,7 +280,7 @@ fn write(db: &mut Overlay, position: u8, signed: &SignedList) {
     }
 }
 
-fn read(db: &dyn Reader, position: u8) -> Option<SignedList> {
+fn read(db: &dyn DbView, position: u8) -> Option<SignedList> {
     let keys = pruned::rows::<u64>(db, RowKind::TrustList, &[position]).map(|(key, _)| key);
     let parts = keys.take_while(|key| key.first() == Some(&position));
     let bytes = Vec::from_iter(parts.flat_map(|key| key.into_iter().skip(2)));
@@ -288,5 +288,5 @@ fn read(db: &dyn Reader, position: u8) -> Option<SignedList> {
 }
 
 fn send(ctx: &mut EventContext, peers: Vec<PeerId>, message: TrustMessage) {
-    ctx.out.broadcast(peers, Message::Trust(message));
+    ctx.out.broadcast(peers, PeerMessage::Trust(message));
 }

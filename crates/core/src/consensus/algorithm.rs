@@ -103,7 +103,7 @@ pub(crate) enum RuleAction {
 /// Where a line can be reached for different reasons, each reason has a name, so that tests can
 /// tell whether all of them were tried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Line {
+pub enum PaperRule {
     Start11,
     ProposeValid16,
     ProposeOwn18,
@@ -129,32 +129,32 @@ pub enum Line {
     Next67,
 }
 
-impl Line {
+impl PaperRule {
     /// All variants, in the order of the paper.
-    pub const ALL: [Line; 23] = [
-        Line::Start11,
-        Line::ProposeValid16,
-        Line::ProposeOwn18,
-        Line::Schedule21,
-        Line::Prepare24,
-        Line::Prepare24Locked,
-        Line::Nil26Locked,
-        Line::Nil26Judged,
-        Line::Prepare30,
-        Line::Prepare30Older,
-        Line::Prepare30Locked,
-        Line::Nil32Locked,
-        Line::Nil32Judged,
-        Line::Schedule35,
-        Line::Lock38,
-        Line::Valid42,
-        Line::Nil45,
-        Line::Schedule48,
-        Line::Decide51,
-        Line::Skip56,
-        Line::Nil59,
-        Line::Nil63,
-        Line::Next67,
+    pub const ALL: [PaperRule; 23] = [
+        PaperRule::Start11,
+        PaperRule::ProposeValid16,
+        PaperRule::ProposeOwn18,
+        PaperRule::Schedule21,
+        PaperRule::Prepare24,
+        PaperRule::Prepare24Locked,
+        PaperRule::Nil26Locked,
+        PaperRule::Nil26Judged,
+        PaperRule::Prepare30,
+        PaperRule::Prepare30Older,
+        PaperRule::Prepare30Locked,
+        PaperRule::Nil32Locked,
+        PaperRule::Nil32Judged,
+        PaperRule::Schedule35,
+        PaperRule::Lock38,
+        PaperRule::Valid42,
+        PaperRule::Nil45,
+        PaperRule::Schedule48,
+        PaperRule::Decide51,
+        PaperRule::Skip56,
+        PaperRule::Nil59,
+        PaperRule::Nil63,
+        PaperRule::Next67,
     ];
 }
 
@@ -177,101 +177,104 @@ impl Default for TendermintState {
 impl TendermintState {
     /// The algorithm: what to do upon a condition. `None` when no rule applies to it in the present
     /// step.
-    pub(crate) fn match_rule(&self, condition: &RuleCondition) -> Option<(Line, RuleAction)> {
+    pub(crate) fn match_rule(&self, condition: &RuleCondition) -> Option<(PaperRule, RuleAction)> {
         let locked = self.lock.map(|lock| lock.value);
         let locked_view = self.lock.map(|lock| lock.view);
         let valid_view = self.valid_value.as_ref().map(|valid| valid.view);
         let rule = match (self.step, condition) {
             // Lines 10 and 11. Line 21 is part of entering a view.
             (_, RuleCondition::Start) if self.view.is_none() => {
-                (Line::Start11, RuleAction::Enter(0))
+                (PaperRule::Start11, RuleAction::Enter(0))
             }
             // Lines 14 to 16 and 19.
-            (Step::Propose, RuleCondition::ProposeValid(valid)) => {
-                (Line::ProposeValid16, RuleAction::Propose(valid.value, Some(Rc::clone(valid))))
-            }
+            (Step::Propose, RuleCondition::ProposeValid(valid)) => (
+                PaperRule::ProposeValid16,
+                RuleAction::Propose(valid.value, Some(Rc::clone(valid))),
+            ),
             // Lines 18 and 19.
             (Step::Propose, RuleCondition::ProposeOwn(value)) => {
-                (Line::ProposeOwn18, RuleAction::Propose(*value, None))
+                (PaperRule::ProposeOwn18, RuleAction::Propose(*value, None))
             }
             // Lines 22 to 24: we have locked nothing, or this very value.
             (Step::Propose, RuleCondition::NewProposal { value, is_accepted: true })
                 if locked.is_none() =>
             {
-                (Line::Prepare24, RuleAction::Prepare(Some(*value)))
+                (PaperRule::Prepare24, RuleAction::Prepare(Some(*value)))
             }
             (Step::Propose, RuleCondition::NewProposal { value, is_accepted: true })
                 if locked == Some(*value) =>
             {
-                (Line::Prepare24Locked, RuleAction::Prepare(Some(*value)))
+                (PaperRule::Prepare24Locked, RuleAction::Prepare(Some(*value)))
             }
             // Lines 25 and 26.
             (Step::Propose, RuleCondition::NewProposal { is_accepted: true, .. }) => {
-                (Line::Nil26Locked, RuleAction::Prepare(None))
+                (PaperRule::Nil26Locked, RuleAction::Prepare(None))
             }
             (Step::Propose, RuleCondition::NewProposal { is_accepted: false, .. }) => {
-                (Line::Nil26Judged, RuleAction::Prepare(None))
+                (PaperRule::Nil26Judged, RuleAction::Prepare(None))
             }
             // Lines 28 to 30: we have locked nothing, or something no later than the view of the
             // prepares, or this very value.
             (Step::Propose, RuleCondition::Reproposal { value, is_accepted: true, .. })
                 if locked.is_none() =>
             {
-                (Line::Prepare30, RuleAction::Prepare(Some(*value)))
+                (PaperRule::Prepare30, RuleAction::Prepare(Some(*value)))
             }
             (
                 Step::Propose,
                 RuleCondition::Reproposal { value, prepared_view, is_accepted: true },
             ) if locked_view <= Some(*prepared_view) => {
-                (Line::Prepare30Older, RuleAction::Prepare(Some(*value)))
+                (PaperRule::Prepare30Older, RuleAction::Prepare(Some(*value)))
             }
             (Step::Propose, RuleCondition::Reproposal { value, is_accepted: true, .. })
                 if locked == Some(*value) =>
             {
-                (Line::Prepare30Locked, RuleAction::Prepare(Some(*value)))
+                (PaperRule::Prepare30Locked, RuleAction::Prepare(Some(*value)))
             }
             // Lines 31 and 32.
             (Step::Propose, RuleCondition::Reproposal { is_accepted: true, .. }) => {
-                (Line::Nil32Locked, RuleAction::Prepare(None))
+                (PaperRule::Nil32Locked, RuleAction::Prepare(None))
             }
             (Step::Propose, RuleCondition::Reproposal { is_accepted: false, .. }) => {
-                (Line::Nil32Judged, RuleAction::Prepare(None))
+                (PaperRule::Nil32Judged, RuleAction::Prepare(None))
             }
             // Lines 34 and 35.
             (Step::Prepare, RuleCondition::PreparesAny) if !self.has_set_prepare_timeout => {
-                (Line::Schedule35, RuleAction::Schedule(Step::Prepare))
+                (PaperRule::Schedule35, RuleAction::Schedule(Step::Prepare))
             }
             // Lines 36 to 43.
             (Step::Prepare, RuleCondition::Prepares(Some(value))) => {
-                (Line::Lock38, RuleAction::Lock(*value))
+                (PaperRule::Lock38, RuleAction::Lock(*value))
             }
             // Lines 36, 42 and 43.
             (Step::Commit, RuleCondition::Prepares(Some(value))) if valid_view < self.view => {
-                (Line::Valid42, RuleAction::SetValid(*value))
+                (PaperRule::Valid42, RuleAction::SetValid(*value))
             }
             // Lines 44 to 46.
-            (Step::Prepare, RuleCondition::Prepares(None)) => (Line::Nil45, RuleAction::CommitNil),
+            (Step::Prepare, RuleCondition::Prepares(None)) => {
+                (PaperRule::Nil45, RuleAction::CommitNil)
+            }
             // Lines 47 and 48.
             (_, RuleCondition::CommitsAny) if !self.has_set_commit_timeout => {
-                (Line::Schedule48, RuleAction::Schedule(Step::Commit))
+                (PaperRule::Schedule48, RuleAction::Schedule(Step::Commit))
             }
             // Lines 49 to 54.
             (_, RuleCondition::Commits(view, value)) => {
-                (Line::Decide51, RuleAction::Decide(*view, *value))
+                (PaperRule::Decide51, RuleAction::Decide(*view, *value))
             }
             // Lines 55 and 56.
-            (_, RuleCondition::Ahead(view)) => (Line::Skip56, RuleAction::Enter(*view)),
+            (_, RuleCondition::Ahead(view)) => (PaperRule::Skip56, RuleAction::Enter(*view)),
             // Lines 57 to 60.
             (Step::Propose, RuleCondition::TimeOut(view, Step::Propose)) if self.is_in(*view) => {
-                (Line::Nil59, RuleAction::Prepare(None))
+                (PaperRule::Nil59, RuleAction::Prepare(None))
             }
             // Lines 61 to 64.
             (Step::Prepare, RuleCondition::TimeOut(view, Step::Prepare)) if self.is_in(*view) => {
-                (Line::Nil63, RuleAction::CommitNil)
+                (PaperRule::Nil63, RuleAction::CommitNil)
             }
             // Lines 65 to 67.
             (_, RuleCondition::TimeOut(view, Step::Commit)) if self.is_in(*view) => {
-                (Line::Next67, RuleAction::Enter(view.checked_add(1)?))
+                (PaperRule::Next67, RuleAction::Enter(view.checked_add(1)?))
             }
             _ => return None,
         };

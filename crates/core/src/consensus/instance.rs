@@ -38,7 +38,7 @@
 
 use std::rc::Rc;
 
-use super::algorithm::{Line, RuleAction, RuleCondition, TendermintState};
+use super::algorithm::{PaperRule, RuleAction, RuleCondition, TendermintState};
 use super::proposals::{Proposals, Proposed, VALUES_PER_VIEW_MAX, Verdict};
 use super::voter_votes::IndexedVote;
 use super::votes::{Added, Agreement, Votes};
@@ -100,8 +100,8 @@ pub struct Instance {
     last_sign_request: Option<(u32, Step)>,
     votes: Votes,
     proposals: Proposals,
-    /// How often each line of the algorithm was executed, indexed by `Line`. Tests read this.
-    rule_hit_counts: [u32; Line::ALL.len()],
+    /// How often each line of the algorithm was executed, indexed by `PaperRule`. Tests read this.
+    rule_hit_counts: [u32; PaperRule::ALL.len()],
 }
 
 /// Time for each step of a view: min(slot, slot / 12 × 2^view), in milliseconds.
@@ -120,7 +120,7 @@ impl Instance {
             last_sign_request: None,
             votes: Votes::new(electorate),
             proposals: Proposals::default(),
-            rule_hit_counts: [0; Line::ALL.len()],
+            rule_hit_counts: [0; PaperRule::ALL.len()],
         }
     }
 
@@ -254,7 +254,7 @@ impl Instance {
     }
 
     /// How often this instance has executed a line of the algorithm.
-    pub fn times(&self, line: Line) -> u32 {
+    pub fn times(&self, line: PaperRule) -> u32 {
         self.rule_hit_counts[line as usize]
     }
 
@@ -350,7 +350,7 @@ impl Instance {
         match action {
             RuleAction::Enter(view) => {
                 self.enter_view(view);
-                self.count_rule_hit(Line::Schedule21);
+                self.count_rule_hit(PaperRule::Schedule21);
                 outputs.push(Output::Entered { view });
                 outputs.push(Output::Schedule { view, step: Step::Propose });
             }
@@ -443,7 +443,7 @@ impl Instance {
         outputs.push(Output::Sign { record, prepared });
     }
 
-    fn count_rule_hit(&mut self, line: Line) {
+    fn count_rule_hit(&mut self, line: PaperRule) {
         let times = &mut self.rule_hit_counts[line as usize];
         *times = times.saturating_add(1);
     }

@@ -47,13 +47,13 @@ use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::status::RegistryMismatch;
-use crate::contract::tables::{self, Reader, Table};
+use crate::contract::tables::{self, DbView, Table};
 use crate::rules::quorum::Electorate;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Monotonic, Now, Timestamp};
 use crate::types::hash::Hash;
 use crate::types::key::PublicKey;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::network::Network;
 use crate::types::point::Point;
 use crate::types::seal::{Proposal, Quorum, Step};
@@ -133,7 +133,7 @@ impl OpenInstance {
         own: Option<PublicKey>,
         signed: Option<VoteRecord>,
         now: Now,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> OpenInstance {
         let index = chain.seals().adopted().index + 1;
         let may_vote = own.is_some();
@@ -333,7 +333,7 @@ impl OpenInstance {
             connected_members(inputs, Some(from))
         };
         self.note_proposal_passed_on(proposal.vote.view, &peers);
-        ctx.out.broadcast(peers, Message::Proposal(Box::new(proposal)));
+        ctx.out.broadcast(peers, PeerMessage::Proposal(Box::new(proposal)));
     }
 
     /// The members to which we pass on what others have signed. If `sent` names the peer that sent

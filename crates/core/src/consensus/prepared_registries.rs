@@ -9,7 +9,7 @@
 //! So a voter stores the registry before its prepare leaves.
 
 use crate::contract::pruned;
-use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
+use crate::contract::tables::{self, DbView, Overlay, RowKind, Table};
 use crate::types::checkpoint::{Checkpoint, Registered};
 use crate::types::hash::Hash;
 
@@ -47,7 +47,7 @@ pub(super) fn store(
 }
 
 /// The stored registry of a checkpoint.
-pub(super) fn find(db: &dyn Reader, checkpoint: &Checkpoint) -> Option<Vec<Registered>> {
+pub(super) fn find(db: &dyn DbView, checkpoint: &Checkpoint) -> Option<Vec<Registered>> {
     let keys = keys_up_to(db, checkpoint.index);
     let key = keys.iter().find(|key| is_of(key, &checkpoint.registry))?;
     pruned::get(db, RowKind::Registry, key)
@@ -61,7 +61,7 @@ pub(super) fn delete_up_to(db: &mut Overlay, index: u64) {
 }
 
 /// The keys of the rows of the instances up to this index, the oldest first.
-fn keys_up_to(db: &dyn Reader, index: u64) -> Vec<Vec<u8>> {
+fn keys_up_to(db: &dyn DbView, index: u64) -> Vec<Vec<u8>> {
     let rows = tables::entries(db, Table::OwnRecords, RowKind::Registry.key(&[]));
     let keys = rows.map_while(|(key, _)| Some(RowKind::Registry.strip_prefix(&key)?.to_vec()));
 

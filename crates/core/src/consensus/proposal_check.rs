@@ -34,7 +34,7 @@ use crate::coin::registry::readers::RegistrySources;
 use crate::consensus::prepared_registries;
 use crate::consensus::proposals::Verdict;
 use crate::contract::status::RegistryMismatch;
-use crate::contract::tables::Reader;
+use crate::contract::tables::DbView;
 use crate::rules::pace::FIRST_SINGLE_BLOCK_VIEW;
 use crate::rules::sealed::SealedState;
 use crate::rules::validity::CLOCK_SKEW_MS_MAX;
@@ -75,7 +75,7 @@ pub(crate) struct ProposalCheckInputs<'a> {
     pub now: Now,
     pub chain: &'a Chain,
     pub ledger: RegistrySources<'a>,
-    pub db: &'a dyn Reader,
+    pub db: &'a dyn DbView,
 }
 
 /// What we would propose: the same block, with one of two registries.
@@ -222,7 +222,7 @@ impl ProposalCheck {
         point: &Point,
         renewed: Option<&Rc<Vec<Registered>>>,
         chain: &Chain,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Option<Checkpoint> {
         let index = chain.seals().adopted().index + 1;
         let known = self.computed.iter().find(|known| {

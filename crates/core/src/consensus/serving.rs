@@ -18,7 +18,7 @@ use crate::types::key::PublicKey;
 use crate::types::message::compact::{
     CompactMessage, EqualVotes, PackedVotes, Positions, VotersTag,
 };
-use crate::types::message::{Message, VOTES_MAX};
+use crate::types::message::{PeerMessage, VOTES_MAX};
 use crate::types::seal::{Quorum, Step, has_position};
 
 /// A peer's request for votes.
@@ -80,7 +80,7 @@ impl Consensus {
             send_packed(ctx, request, voters, votes);
         } else if !votes.is_empty() {
             let whole = votes.iter().filter_map(|vote| vote.to_vote(index, &open.electorate));
-            ctx.out.send(from, Message::Votes(whole.collect()));
+            ctx.out.send(from, PeerMessage::Votes(whole.collect()));
         }
         open.serve_proposal_and_quorum(ctx, request);
     }
@@ -140,7 +140,7 @@ fn send_packed(
     }
 
     let packed = PackedVotes { voters, index: request.index, groups };
-    ctx.out.send(request.from, Message::Compact(CompactMessage::Votes(packed)));
+    ctx.out.send(request.from, PeerMessage::Compact(CompactMessage::Votes(packed)));
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ mod stalls;
 
 use std::rc::Rc;
 
-use super::algorithm::Line;
+use super::algorithm::PaperRule;
 use super::instance::{Input, Instance, Output, timeout_ms};
 use super::proposals::Verdict;
 use super::voter_votes::IndexedVote;
@@ -440,5 +440,5 @@ fn time_outs_double_with_each_view_up_to_a_slot() {
     let times: Vec<u64> =
         [0, 1, 3, 4, 63, 64, u32::MAX].map(|view| timeout_ms(180_000, view)).into();
     assert_eq!(times, [15_000, 30_000, 120_000, 180_000, 180_000, 180_000, 180_000]);
-    assert_eq!(Line::ALL[Line::Next67 as usize], Line::Next67);
+    assert_eq!(PaperRule::ALL[PaperRule::Next67 as usize], PaperRule::Next67);
 }

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 use super::VoterInputs;
 use super::gathering::Gathering;
-use crate::contract::tables::Reader;
+use crate::contract::tables::DbView;
 use crate::types::clock::Monotonic;
 use crate::types::key::PublicKey;
 
@@ -88,7 +88,7 @@ impl SealTiming {
         now: Monotonic,
         base_timeout_ms: u64,
         inputs: &VoterInputs,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Monotonic {
         self.gathering.begin_instance(now, self.average_seal_ms.unwrap_or(0));
 

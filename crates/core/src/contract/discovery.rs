@@ -41,7 +41,7 @@ pub enum Mapping {
 
 /// Why a dial did not lead to a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub enum DialFailure {
+pub enum DialError {
     /// The machine is there, and nothing listens on the port.
     #[error("nothing listens there")]
     Refused,
@@ -62,16 +62,16 @@ pub enum DialFailure {
     Handshake,
 }
 
-impl DialFailure {
+impl DialError {
     /// The name of the failure in JSON and counters.
     pub fn code(self) -> &'static str {
         match self {
-            DialFailure::Refused => "refused",
-            DialFailure::Silent => "unreachable",
-            DialFailure::NoRoute => "no_route",
-            DialFailure::Busy => "busy",
-            DialFailure::Incompatible => "incompatible",
-            DialFailure::Handshake => "handshake",
+            DialError::Refused => "refused",
+            DialError::Silent => "unreachable",
+            DialError::NoRoute => "no_route",
+            DialError::Busy => "busy",
+            DialError::Incompatible => "incompatible",
+            DialError::Handshake => "handshake",
         }
     }
 }

@@ -21,7 +21,7 @@ use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
 
-use super::discovery::{DialFailure, Discovery};
+use super::discovery::{DialError, Discovery};
 use super::ledger_news::LedgerNews;
 use super::note::Note;
 use super::tables::Batch;
@@ -29,10 +29,10 @@ use crate::types::endpoint::Endpoint;
 use crate::types::hash::Hash;
 use crate::types::host_port::{HostName, HostPort};
 use crate::types::key::PublicKey;
-use crate::types::message::preferences::OwnerWishes;
+use crate::types::message::preferences::OwnerAlertSettings;
 use crate::types::message::relay::Ticket;
 use crate::types::message::restart::Restart;
-use crate::types::message::{ByeReason, Message};
+use crate::types::message::{ByeReason, PeerMessage};
 use crate::types::network::LedgerReader;
 use crate::types::network::trust_list::SignedList;
 use crate::types::sign::SignRecord;
@@ -41,7 +41,7 @@ pub use crate::types::peer::PeerId;
 pub use outbox::Outbox;
 pub use owner::{IntendedRegistration, RestoreProgress, RestoreStage, RestoredKey};
 pub use request::{
-    Answer, IdempotencyKey, InvitationOrder, Request, RequestId, WriteOrder, WriteRefusal,
+    Answer, IdempotencyKey, InvitationRequest, Request, RequestId, WriteRefusal, WriteRequest,
 };
 
 /// How long a ticket is good after [`Output::OpenRelay`].
@@ -56,14 +56,14 @@ pub enum Input {
     /// the other side: where we dialled, or where an accepted connection came from.
     Connected { peer: PeerId, endpoint: Endpoint, dialled: bool, channel: Hash },
     /// A dial asked for by an output did not lead to a connection.
-    DialFailed { endpoint: Endpoint, why: DialFailure },
+    DialFailed { endpoint: Endpoint, why: DialError },
     /// The driver has resolved a name, found a node in the local network, or checked the uplink.
     Discovery(Discovery),
     /// A peer has sent a message; `bytes` is the length of its frame.
     #[serde(skip)]
-    Received { peer: PeerId, message: Rc<Message>, bytes: u32 },
+    Received { peer: PeerId, message: Rc<PeerMessage>, bytes: u32 },
     /// The connection is gone; not sent for those that the core closed.
-    Disconnected { peer: PeerId, fault: Fault },
+    Disconnected { peer: PeerId, fault: Blame },
     /// What the reader of the PoW ledger has found.
     Ledger(LedgerNews),
     /// What we knew of the PoW ledger before a restart, so that it need not be read from its
@@ -107,7 +107,7 @@ pub enum Input {
     /// driver has checked that this comes from the member. The node dials it at once.
     MemberMoved { member: PublicKey, hosts: Vec<HostPort> },
     /// The owner has set how alerts are worded, or a second contact for them.
-    OwnerWishes(OwnerWishes),
+    OwnerWishes(OwnerAlertSettings),
     /// The node is about to leave its network. It connects with its watchers, so that they hear why.
     DialWatchers,
 }
@@ -122,7 +122,7 @@ pub enum Output {
     /// Write this batch to the database atomically.
     Persist(Batch),
     /// Queue a message for these peers.
-    Send { peers: Vec<PeerId>, message: Rc<Message> },
+    Send { peers: Vec<PeerId>, message: Rc<PeerMessage> },
     /// Open a connection. `Connected` or `DialFailed` follows.
     Dial { endpoint: Endpoint },
     /// Like [`Output::Dial`], but if nothing answers at once, also dial from the port on which we
@@ -166,7 +166,7 @@ pub enum Output {
 
 /// Whose fault the end of a connection is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Fault {
+pub enum Blame {
     /// Nobody is at fault: the connection was closed or reset, or has timed out.
     None,
     /// The peer sent what no node of this protocol sends.

@@ -1,5 +1,5 @@
 //! The context of an event: what all state machines of the node share while it is handled. That is
-//! the time, the database with what was written so far, the effects so far, and how many signatures
+//! the time, the database with what was written so far, the outputs so far, and how many signatures
 //! may still be verified.
 
 use super::event::{Outbox, PeerId};
@@ -16,7 +16,7 @@ pub struct EventContext<'a> {
     /// Reads see what was written before in the same event. It is on disk only after the event
     /// (`Output::Persist`).
     pub db: Overlay<'a>,
-    /// The effects that the driver will carry out after the event.
+    /// The outputs that the driver will carry out after the event.
     pub out: Outbox,
     /// How many signatures may still be verified.
     pub budget: SignatureBudget,

@@ -18,13 +18,13 @@ pub enum LedgerNews {
     /// The reader has to start at the first block again, and the core with it.
     Anew,
     /// The ledger cannot be read.
-    Fault(LedgerFault),
+    Fault(LedgerError),
 }
 
 /// Why a ledger cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(tag = "code", content = "detail", rename_all = "snake_case")]
-pub enum LedgerFault {
+pub enum LedgerError {
     /// There is no file, or it may not be opened.
     #[error("it cannot be opened: {0}")]
     Missing(String),
@@ -46,35 +46,35 @@ pub enum LedgerFault {
 /// The error text for a PoW ledger whose old rows were replaced by sums.
 const COMPRESSED: &str = "it is compressed: sums from `Hyperblock` stand in for its old rows, so registrations are missing";
 
-impl LedgerFault {
+impl LedgerError {
     /// The fault of a ledger whose old rows were replaced by sums.
-    pub fn compressed() -> LedgerFault {
-        LedgerFault::Foreign(COMPRESSED.to_owned())
+    pub fn compressed() -> LedgerError {
+        LedgerError::Foreign(COMPRESSED.to_owned())
     }
 
     /// Stable name of the fault, for programs.
     pub fn code(&self) -> &'static str {
         match self {
-            LedgerFault::Missing(_) => "missing",
-            LedgerFault::Foreign(_) => "foreign",
-            LedgerFault::Locked => "locked",
-            LedgerFault::Damaged(_) => "damaged",
-            LedgerFault::Disordered => "disordered",
+            LedgerError::Missing(_) => "missing",
+            LedgerError::Foreign(_) => "foreign",
+            LedgerError::Locked => "locked",
+            LedgerError::Damaged(_) => "damaged",
+            LedgerError::Disordered => "disordered",
         }
     }
 
     /// Advice for the operator on how to fix this fault.
     pub fn action(&self) -> &'static str {
         match self {
-            LedgerFault::Missing(_) => "name the ledger of the PoW node, and let this user read it",
-            LedgerFault::Foreign(why) if why == COMPRESSED => {
+            LedgerError::Missing(_) => "name the ledger of the PoW node, and let this user read it",
+            LedgerError::Foreign(why) if why == COMPRESSED => {
                 "use the full ledger: set full_ledger=True in Bismuth's config.txt, let it fetch \
                  the ledger again, and name ledger.db, not hyper.db"
             }
-            LedgerFault::Foreign(_) => "name the ledger of the PoW node, not another database",
-            LedgerFault::Locked => "the PoW node is writing: it is tried again",
-            LedgerFault::Damaged(_) => "let the PoW node fetch its ledger again",
-            LedgerFault::Disordered => {
+            LedgerError::Foreign(_) => "name the ledger of the PoW node, not another database",
+            LedgerError::Locked => "the PoW node is writing: it is tried again",
+            LedgerError::Damaged(_) => "let the PoW node fetch its ledger again",
+            LedgerError::Disordered => {
                 "let it be sorted: CREATE INDEX heights ON transactions (block_height)"
             }
         }

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::status::Fetching;
-use super::tables::{self, Overlay, Reader, RowKind, StoredHeader, Table};
+use super::tables::{self, DbView, Overlay, RowKind, StoredHeader, Table};
 use crate::rules::proof::SignedSeal;
 use crate::rules::sealed::Anchor;
 use crate::types::checkpoint::{Checkpoint, Registered};
@@ -79,7 +79,7 @@ impl MissingRecords {
 
 impl Floor {
     /// The floor of a database. It is 0 if nothing is missing.
-    pub fn of(db: &dyn Reader) -> Floor {
+    pub fn of(db: &dyn DbView) -> Floor {
         get(db, RowKind::Floor, &[]).unwrap_or_default()
     }
 
@@ -94,7 +94,7 @@ pub(crate) fn may_lack_block(floor: Height, height: Height) -> bool {
     floor > height.max(Height(1))
 }
 
-pub(crate) fn get<T>(db: &dyn Reader, kind: RowKind, key: &[u8]) -> Option<T>
+pub(crate) fn get<T>(db: &dyn DbView, kind: RowKind, key: &[u8]) -> Option<T>
 where
     T: Serialize + DeserializeOwned,
 {
@@ -107,7 +107,7 @@ pub(crate) fn put<T: Serialize>(db: &mut Overlay, kind: RowKind, key: &[u8], val
 
 /// Iterates over the rows of one kind from a key on. Keys come without the kind's prefix.
 pub(crate) fn rows<'a, T: Serialize + DeserializeOwned>(
-    db: &'a dyn Reader,
+    db: &'a dyn DbView,
     kind: RowKind,
     from: &[u8],
 ) -> impl Iterator<Item = (Vec<u8>, T)> + use<'a, T> {
@@ -154,12 +154,12 @@ pub fn floor_in(key: &[u8], value: &[u8]) -> Option<Floor> {
 
 /// While older records are being fetched: up to which height some may be missing, and how many of
 /// those are here.
-pub fn missing_records(db: &dyn Reader) -> Option<(Height, Fetching)> {
+pub fn missing_records(db: &dyn DbView) -> Option<(Height, Fetching)> {
     records_to_fetch(db).map(|gap| (gap.until, gap.progress()))
 }
 
 /// The records that are missing, unless this node has evicted them.
-pub(crate) fn records_to_fetch(db: &dyn Reader) -> Option<MissingRecords> {
+pub(crate) fn records_to_fetch(db: &dyn DbView) -> Option<MissingRecords> {
     let missing = get(db, RowKind::MissingRecords, &[])?;
     if records_evicted_below(db).is_some() {
         return None;
@@ -168,7 +168,7 @@ pub(crate) fn records_to_fetch(db: &dyn Reader) -> Option<MissingRecords> {
 }
 
 /// The height below which this node has evicted records because its disk is too small.
-pub fn records_evicted_below(db: &dyn Reader) -> Option<Height> {
+pub fn records_evicted_below(db: &dyn DbView) -> Option<Height> {
     let height = get(db, RowKind::EvictedBelow, &[])?;
     // Release 0.3.0 fetches the records again, and leaves this row behind.
     if has_all_records(db) {
@@ -183,25 +183,25 @@ pub(crate) fn end_eviction(db: &mut Overlay) {
 }
 
 /// Whether no record is evicted or still to be fetched.
-pub(crate) fn has_all_records(db: &dyn Reader) -> bool {
+pub(crate) fn has_all_records(db: &dyn DbView) -> bool {
     db.get(Table::OwnRecords, &RowKind::MissingRecords.key(&[])).is_none()
 }
 
 /// The first stored block of the best chain at or above a height.
-pub fn block_from(db: &dyn Reader, from: Height) -> Option<Point> {
+pub fn block_from(db: &dyn DbView, from: Height) -> Option<Point> {
     let (key, value) = db.next(Table::Main, &tables::height_key(from))?;
     let height = Height(u64::from_be_bytes(key.try_into().ok()?));
     Some(Point { height, hash: crate::types::codec::decode_start(&value).ok()? })
 }
 
 /// The highest height below `limit` whose block is stored.
-pub fn height_below(db: &dyn Reader, limit: Height) -> Option<Height> {
+pub fn height_below(db: &dyn DbView, limit: Height) -> Option<Height> {
     let highest = limit.0.checked_sub(1)?;
     if let Some(found) = first_height_in(db, highest, limit) {
         return Some(found);
     }
 
-    // `Reader` cannot iterate backwards, so use a binary search.
+    // `DbView` cannot iterate backwards, so use a binary search.
     let mut found = first_height_in(db, 0, limit)?;
     let mut high = highest;
     while found.0 + 1 < high {
@@ -215,20 +215,20 @@ pub fn height_below(db: &dyn Reader, limit: Height) -> Option<Height> {
 }
 
 /// The lowest height from `from` on and below `limit` whose block is stored.
-fn first_height_in(db: &dyn Reader, from: u64, limit: Height) -> Option<Height> {
+fn first_height_in(db: &dyn DbView, from: u64, limit: Height) -> Option<Height> {
     let block = block_from(db, Height(from))?;
     (block.height < limit).then_some(block.height)
 }
 
 /// The header of the best chain at a height.
-pub(crate) fn header_at(db: &dyn Reader, height: Height) -> Option<StoredHeader> {
+pub(crate) fn header_at(db: &dyn DbView, height: Height) -> Option<StoredHeader> {
     tables::header(db, &Point { height, hash: tables::main_hash(db, height)? })
 }
 
 /// A seal and the registry after it. Below the floor, only of seals that a block with records
 /// names.
 pub(crate) fn seal_and_registry(
-    db: &dyn Reader,
+    db: &dyn DbView,
     network: &Network,
     index: u64,
 ) -> Option<(Checkpoint, Vec<Registered>)> {
@@ -247,7 +247,7 @@ pub(crate) fn seal_and_registry(
 
 /// A seal and the registry after it, if the table of seals still has both.
 fn unpruned_seal_and_registry(
-    db: &dyn Reader,
+    db: &dyn DbView,
     network: &Network,
     index: u64,
 ) -> Option<(Checkpoint, Vec<Registered>)> {
@@ -267,19 +267,19 @@ pub(crate) fn store_registry(db: &mut Overlay, digest: &Hash, registry: &[Regist
 }
 
 /// The rounds from `round` on for which a daily copy of the members' figures is stored.
-pub(crate) fn daily_figure_rounds(db: &dyn Reader, round: Round) -> impl Iterator<Item = Round> {
+pub(crate) fn daily_figure_rounds(db: &dyn DbView, round: Round) -> impl Iterator<Item = Round> {
     let days = rows::<Hash>(db, RowKind::DailyRegistry, &round.0.to_be_bytes());
     days.map_while(|(key, _)| Some(Round(u64::from_be_bytes(key.try_into().ok()?))))
 }
 
 /// The registry that was in force at the daily copy of the members' figures in this round.
-pub(crate) fn registry_of_day(db: &dyn Reader, round: Round) -> Option<Vec<Registered>> {
+pub(crate) fn registry_of_day(db: &dyn DbView, round: Round) -> Option<Vec<Registered>> {
     let digest: Hash = get(db, RowKind::DailyRegistry, &round.0.to_be_bytes())?;
     get(db, RowKind::Registry, &digest.0)
 }
 
 /// Whether blocks of this round may be missing because it is at or below the pruning floor.
-pub fn is_round_below(db: &dyn Reader, round: Round) -> bool {
+pub fn is_round_below(db: &dyn DbView, round: Round) -> bool {
     let floor = Floor::of(db);
     if !floor.is_above(Height(0)) {
         return false;
@@ -289,7 +289,7 @@ pub fn is_round_below(db: &dyn Reader, round: Round) -> bool {
 
 /// Whether readings of the figures may be missing around a round. A node that has jumped never gets
 /// those that it skipped.
-pub fn may_lack_readings(db: &dyn Reader, round: Round) -> bool {
+pub fn may_lack_readings(db: &dyn DbView, round: Round) -> bool {
     let floor = Floor::of(db);
     is_round_below(db, round) || (floor.is_weight_borrowed && floor.height == Height(0))
 }

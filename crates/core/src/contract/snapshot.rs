@@ -3,7 +3,7 @@
 use super::pruned;
 pub(crate) use super::snapshot_row::AgreedSnapshot;
 pub use super::snapshot_row::Snapshot;
-use super::tables::{Reader, RowKind};
+use super::tables::{DbView, RowKind};
 use crate::types::clock::Height;
 use crate::types::hash::Hash;
 use crate::types::hex;
@@ -40,17 +40,17 @@ pub fn is_topic_of_calls(topic: &str) -> bool {
 }
 
 /// The height below which some records of a topic are pruned, or 0 if all are stored.
-pub fn calls_gone_below(db: &dyn Reader, topic: &str) -> Height {
+pub fn calls_gone_below(db: &dyn DbView, topic: &str) -> Height {
     pruned::get(db, RowKind::CallsPrunedBelow, topic.as_bytes()).unwrap_or_default()
 }
 
 /// The snapshots of a topic that enough members hold, the newest first.
-pub fn snapshots<'a>(db: &'a dyn Reader, topic: &'a str) -> impl Iterator<Item = Snapshot> + 'a {
+pub fn snapshots<'a>(db: &'a dyn DbView, topic: &'a str) -> impl Iterator<Item = Snapshot> + 'a {
     agreed_snapshots(db, topic).map(|agreed| agreed.snapshot)
 }
 
 pub(crate) fn agreed_snapshots<'a>(
-    db: &'a dyn Reader,
+    db: &'a dyn DbView,
     topic: &'a str,
 ) -> impl Iterator<Item = AgreedSnapshot> + 'a {
     let rows = pruned::rows::<AgreedSnapshot>(
@@ -62,7 +62,7 @@ pub(crate) fn agreed_snapshots<'a>(
 }
 
 /// For each topic, the newest snapshot that enough members hold.
-pub(crate) fn newest_per_topic(db: &dyn Reader) -> impl Iterator<Item = Snapshot> + '_ {
+pub(crate) fn newest_per_topic(db: &dyn DbView) -> impl Iterator<Item = Snapshot> + '_ {
     std::iter::successors(first_snapshot_from(db, &[]), move |previous| {
         // In each key a 0 follows the topic, so a 1 skips all snapshots of this topic.
         let next_topic = [previous.topic.as_bytes(), &[1]].concat();
@@ -70,7 +70,7 @@ pub(crate) fn newest_per_topic(db: &dyn Reader) -> impl Iterator<Item = Snapshot
     })
 }
 
-fn first_snapshot_from(db: &dyn Reader, key: &[u8]) -> Option<Snapshot> {
+fn first_snapshot_from(db: &dyn DbView, key: &[u8]) -> Option<Snapshot> {
     let (_, agreed) = pruned::rows::<AgreedSnapshot>(db, RowKind::Snapshot, key).next()?;
     Some(agreed.snapshot)
 }

@@ -594,7 +594,7 @@ pub struct QuickSealStatus {
 
 /// Why a fresh read, which first asks the voters for the newest final block, has failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FreshReadFailure {
+pub enum FreshReadError {
     /// Enough voters are connected, but too few have answered in time.
     NoAnswer,
     /// Connections with voters have just ended, or are still being made.

@@ -4,7 +4,7 @@
 //! Keys start with a height, a round or an index in big-endian, so that all writing is at the end
 //! of a table: a random key costs an SD card fifty times as much.
 //!
-//! The core has no database. It reads through [`Reader`], the only trait of the core, and what an
+//! The core has no database. It reads through [`DbView`], the only trait of the core, and what an
 //! event writes goes into an [`Overlay`], which shows reads the database as it will be. At the end
 //! of the event the driver writes all of it as one [`Batch`], or nothing.
 //!
@@ -73,10 +73,10 @@ pub enum Table {
     Ballot,
     /// public key → an entry of the address book, which says where a member can be reached.
     Endpoints,
-    /// one-time key of an invitation → [`Invited`](crate::membership::join_requests::Invited), the
+    /// one-time key of an invitation → [`StoredJoinRequest`](crate::membership::join_requests::Invited), the
     /// request of who has used it.
     JoinRequests,
-    /// number → [`OrderedRecord`](crate::records::own_records::OrderedRecord), what our clients
+    /// number → [`RequestedRecord`](crate::records::own_records::OrderedRecord), what our clients
     /// want to have written.
     Outbox,
     /// number → height of the block that holds this record of ours, or held it before it was
@@ -215,7 +215,7 @@ impl RowKind {
 ///
 /// A reader that cannot read (an I/O error) answers nothing and remembers that it failed: the shell
 /// looks after each event, and treats it like a failed `Persist`.
-pub trait Reader {
+pub trait DbView {
     /// The value of a key.
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>>;
     /// The first entry at or after a key.
@@ -241,7 +241,7 @@ impl Batch {
 
 /// A view of the database that includes the pending writes of the current event.
 pub struct Overlay<'a> {
-    reader: &'a dyn Reader,
+    reader: &'a dyn DbView,
     batch: Batch,
     reads: Cell<ReadStats>,
     /// The bodies that this event has written or read, by their keys.
@@ -364,7 +364,7 @@ pub fn conflict_key(index: u64) -> Vec<u8> {
 
 /// The members' figures at the first seal that covers `round`, with the round of that seal. Returns
 /// `None` if there is no such seal yet.
-pub fn figures_from(db: &dyn Reader, round: Round) -> Option<(Round, Figures)> {
+pub fn figures_from(db: &dyn DbView, round: Round) -> Option<(Round, Figures)> {
     let (key, value) = db.next(Table::Figures, &round.0.to_be_bytes())?;
     let sealed = Round(u64::from_be_bytes(key.try_into().ok()?));
     // `parse` would encode all counters again. We wrote them ourselves, so they are canonical.
@@ -372,7 +372,7 @@ pub fn figures_from(db: &dyn Reader, round: Round) -> Option<(Round, Figures)> {
 }
 
 /// Like [`figures_from`], but reads only [`Figures::rounds`], and not the counters of each member.
-pub fn counted_rounds_from(db: &dyn Reader, round: Round) -> Option<(Round, u64)> {
+pub fn counted_rounds_from(db: &dyn DbView, round: Round) -> Option<(Round, u64)> {
     let (key, value) = db.next(Table::Figures, &round.0.to_be_bytes())?;
     let sealed = Round(u64::from_be_bytes(key.try_into().ok()?));
     Some((sealed, codec::decode_start(&value).ok()?))
@@ -380,7 +380,7 @@ pub fn counted_rounds_from(db: &dyn Reader, round: Round) -> Option<(Round, u64)
 
 /// The entries of a table from a key on.
 pub fn entries(
-    db: &dyn Reader,
+    db: &dyn DbView,
     table: Table,
     mut from: Vec<u8>,
 ) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
@@ -392,60 +392,60 @@ pub fn entries(
 }
 
 /// Reads the hash and the undo data of the best chain's block at a height.
-pub fn main_record(db: &dyn Reader, height: Height) -> Option<MainRecord> {
+pub fn main_record(db: &dyn DbView, height: Height) -> Option<MainRecord> {
     parse(&db.get(Table::Main, &height_key(height))?)
 }
 
 /// The hash of a block of the best chain, without decoding what it takes to undo it.
-pub fn main_hash(db: &dyn Reader, height: Height) -> Option<BlockHash> {
+pub fn main_hash(db: &dyn DbView, height: Height) -> Option<BlockHash> {
     codec::decode_start(&db.get(Table::Main, &height_key(height))?).ok()
 }
 
 /// Reads the header of a block on any fork.
-pub fn header(db: &dyn Reader, point: &Point) -> Option<StoredHeader> {
+pub fn header(db: &dyn DbView, point: &Point) -> Option<StoredHeader> {
     parse(&db.get(Table::Headers, &point_key(point))?)
 }
 
 /// The headers of all forks from a height on, lowest first. Those that cannot be read are left out.
-pub fn headers(db: &dyn Reader, from: Height) -> impl Iterator<Item = (Point, StoredHeader)> {
+pub fn headers(db: &dyn DbView, from: Height) -> impl Iterator<Item = (Point, StoredHeader)> {
     let entries = entries(db, Table::Headers, height_key(from));
     entries.filter_map(|(key, value)| Some((parse_point_key(&key)?, parse(&value)?)))
 }
 
 /// The messages of a block of any fork.
-pub fn body(db: &dyn Reader, point: &Point) -> Option<Vec<Tx>> {
+pub fn body(db: &dyn DbView, point: &Point) -> Option<Vec<Tx>> {
     parse(&db.get(Table::Bodies, &point_key(point))?)
 }
 
 /// A seal whose certificate we hold, or that the network file lists.
-pub fn seal(db: &dyn Reader, index: u64) -> Option<StoredSeal> {
+pub fn seal(db: &dyn DbView, index: u64) -> Option<StoredSeal> {
     parse(&db.get(Table::Seals, &index_key(index))?)
 }
 
 /// The certificate of a seal, without decoding its lists.
-pub(crate) fn certificate(db: &dyn Reader, index: u64) -> Option<Quorum> {
+pub(crate) fn certificate(db: &dyn DbView, index: u64) -> Option<Quorum> {
     codec::decode_start(&db.get(Table::Seals, &index_key(index))?).ok()
 }
 
 /// The checkpoint of a seal, without decoding its signatures and lists.
-pub(crate) fn checkpoint(db: &dyn Reader, index: u64) -> Option<Checkpoint> {
+pub(crate) fn checkpoint(db: &dyn DbView, index: u64) -> Option<Checkpoint> {
     codec::decode_start(&db.get(Table::Seals, &index_key(index))?).ok()
 }
 
 /// The checkpoint of the first seal from an index on. Pruning leaves gaps.
-pub(crate) fn first_checkpoint_from(db: &dyn Reader, index: u64) -> Option<Checkpoint> {
+pub(crate) fn first_checkpoint_from(db: &dyn DbView, index: u64) -> Option<Checkpoint> {
     codec::decode_start(&db.next(Table::Seals, &index_key(index))?.1).ok()
 }
 
 /// The registry as a seal had it, and the index of the seal that brought it. `None` while it was
 /// that of the founders.
-pub fn registry_at(db: &dyn Reader, index: u64) -> Option<(u64, Vec<Registered>)> {
+pub fn registry_at(db: &dyn DbView, index: u64) -> Option<(u64, Vec<Registered>)> {
     let at = seal(db, index)?.registry_at;
     Some((at, seal(db, at)?.seal.registry?))
 }
 
 /// The newest seal, or `None` before the first.
-pub fn last_seal(db: &dyn Reader) -> Result<Option<StoredSeal>, &'static str> {
+pub fn last_seal(db: &dyn DbView) -> Result<Option<StoredSeal>, &'static str> {
     let Some((key, value)) = db.last(Table::Seals) else { return Ok(None) };
     let stored: StoredSeal = parse(&value).ok_or("the last record of table seals")?;
     if key != index_key(stored.seal.certificate.checkpoint.index) {
@@ -468,7 +468,7 @@ impl StoredSeal {
 
 impl<'a> Overlay<'a> {
     /// An overlay over the database, with nothing written yet.
-    pub fn new(reader: &'a dyn Reader) -> Overlay<'a> {
+    pub fn new(reader: &'a dyn DbView) -> Overlay<'a> {
         Overlay {
             reader,
             batch: Batch::default(),
@@ -541,7 +541,7 @@ impl<'a> Overlay<'a> {
     }
 }
 
-impl Reader for Overlay<'_> {
+impl DbView for Overlay<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
         let written =
             if self.batch.is_empty() { None } else { self.batch.0.get(&(table, key.to_vec())) };
@@ -603,7 +603,7 @@ impl Reader for Overlay<'_> {
 }
 
 /// Iterates over the round seals from an index on, skipping the quick seals between them.
-pub(crate) fn round_seals(db: &dyn Reader, mut from: u64) -> impl Iterator<Item = StoredSeal> {
+pub(crate) fn round_seals(db: &dyn DbView, mut from: u64) -> impl Iterator<Item = StoredSeal> {
     std::iter::from_fn(move || {
         loop {
             let stored: StoredSeal = parse(&db.next(Table::Seals, &index_key(from))?.1)?;
@@ -618,7 +618,7 @@ pub(crate) fn round_seals(db: &dyn Reader, mut from: u64) -> impl Iterator<Item 
 }
 
 /// The index of the last round seal at or before `index`. After pruning it may be any missing seal.
-pub fn round_seal_up_to(db: &dyn Reader, index: u64) -> u64 {
+pub fn round_seal_up_to(db: &dyn DbView, index: u64) -> u64 {
     match checkpoint(db, index) {
         Some(found) if found.is_quick() => {
             end_of_quick_seals(db, &found, u64::checked_sub).saturating_sub(1)
@@ -629,7 +629,7 @@ pub fn round_seal_up_to(db: &dyn Reader, index: u64) -> u64 {
 
 /// Finds the first or last index of the quick seals of one round. `go` gives the direction. There
 /// can be thousands of them, all consecutive, so this is an exponential search (§19).
-fn end_of_quick_seals(db: &dyn Reader, quick: &Checkpoint, go: fn(u64, u64) -> Option<u64>) -> u64 {
+fn end_of_quick_seals(db: &dyn DbView, quick: &Checkpoint, go: fn(u64, u64) -> Option<u64>) -> u64 {
     let mut end = quick.index;
     let mut step: u64 = 1;
     while step > 0 {

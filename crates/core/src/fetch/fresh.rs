@@ -20,7 +20,7 @@ use crate::rules::quorum::Electorate;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::Monotonic;
 use crate::types::key::PublicKey;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::message::space::SpaceMessage;
 use crate::types::sign::{ProtectionState, SignState};
 
@@ -156,7 +156,7 @@ impl FreshReads {
         self.next_poll_at = self.next_poll_at.max(burst_start).plus(POLL_INTERVAL_MS);
         if may_succeed {
             let question = SpaceMessage::WantIndex { request: self.last_request_number };
-            ctx.out.broadcast(asked.into_values().collect(), Message::Space(question));
+            ctx.out.broadcast(asked.into_values().collect(), PeerMessage::Space(question));
         }
 
         let mut committed_indices = BTreeMap::new();

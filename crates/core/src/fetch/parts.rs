@@ -7,7 +7,7 @@ use crate::contract::event::{Answer, PeerId, RequestId};
 use crate::contract::event_context::EventContext;
 use crate::p2p::peers::Peers;
 use crate::types::clock::Monotonic;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::message::space::{SnapshotPart, SpaceMessage};
 
 const OPEN_REQUESTS_MAX: usize = 16;
@@ -48,7 +48,7 @@ impl SnapshotPartRequests {
 
         let peer = members[source % members.len()].id;
         let request = self.last_request_number.wrapping_add(1);
-        ctx.out.send(peer, Message::Space(SpaceMessage::WantPart { request, part }));
+        ctx.out.send(peer, PeerMessage::Space(SpaceMessage::WantPart { request, part }));
         let deadline = ctx.now.mono.plus(ANSWER_TIMEOUT_MS);
         self.open.insert(request, PartRequest { client: id, peer, deadline });
         self.last_request_number = request;

@@ -4,7 +4,7 @@
 use std::rc::Rc;
 
 use crate::blocks::chain::{Chain, Entry, previous_of};
-use crate::contract::tables::Reader;
+use crate::contract::tables::DbView;
 use crate::types::clock::{Height, Monotonic};
 use crate::types::codec;
 use crate::types::header::SignedHeader;
@@ -27,7 +27,7 @@ impl Chain {
     pub fn sync_target(
         &self,
         stalled_at: impl Fn(&Point) -> Option<Monotonic>,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Option<&Entry> {
         let chain_stalled_at = |tip: &Entry| self.lacking(tip).first().and_then(&stalled_at);
 
@@ -83,7 +83,7 @@ impl Chain {
     /// Points of our chain by which a peer finds the last block that it shares with us: newest
     /// first, at distances that double, down to the newest adopted seal. Below that we could follow
     /// nobody who has another chain.
-    pub fn locator(&self, db: &dyn Reader) -> Vec<Point> {
+    pub fn locator(&self, db: &dyn DbView) -> Vec<Point> {
         // We begin with headers whose bodies are missing. So the next peer goes on where the last
         // one stopped.
         let ahead = self.points_of_incomplete_chain(db);
@@ -104,7 +104,7 @@ impl Chain {
 
     /// The headers of the best chain that still waits for bodies, newest first, down to where it
     /// leaves ours.
-    fn points_of_incomplete_chain(&self, db: &dyn Reader) -> Vec<Point> {
+    fn points_of_incomplete_chain(&self, db: &dyn DbView) -> Vec<Point> {
         let mut points = Vec::new();
         let mut at = self.best_incomplete().map(|entry| entry.point);
         while let Some(point) = at
@@ -118,12 +118,12 @@ impl Chain {
 
     /// The first of a peer's points that is on our best chain. There is none when the peer has
     /// adopted another seal, or one whose block we have not reached.
-    pub fn intersect(&self, locator: &[Point], db: &dyn Reader) -> Option<Point> {
+    pub fn intersect(&self, locator: &[Point], db: &dyn DbView) -> Option<Point> {
         locator.iter().find(|point| self.is_main(point, db)).copied()
     }
 
     /// Headers of the best chain above a point of it; `None` when the point is not on it.
-    pub fn headers_above(&self, above: &Point, db: &dyn Reader) -> Option<Vec<SignedHeader>> {
+    pub fn headers_above(&self, above: &Point, db: &dyn DbView) -> Option<Vec<SignedHeader>> {
         if !self.is_main(above, db) {
             return None;
         }
@@ -144,7 +144,7 @@ impl Chain {
 
     /// The last headers up to a block, lowest first: at most `most`, and none at or below the
     /// newest sealed block.
-    pub fn branch(&self, to: &Point, most: usize, db: &dyn Reader) -> Vec<Rc<SignedHeader>> {
+    pub fn branch(&self, to: &Point, most: usize, db: &dyn DbView) -> Vec<Rc<SignedHeader>> {
         let mut headers = Vec::new();
         let mut at = Some(*to);
         while let Some(point) = at

@@ -7,10 +7,12 @@ use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::pruned::Floor;
-use crate::contract::tables::{self, Reader, Table};
+use crate::contract::tables::{self, DbView, Table};
 use crate::types::block::BODY_BYTES_MAX;
 use crate::types::codec;
-use crate::types::message::{ANCESTORS_MAX, Message, SEALS_BYTES_MAX, SEALS_MAX, STATE_PART_BYTES};
+use crate::types::message::{
+    ANCESTORS_MAX, PeerMessage, SEALS_BYTES_MAX, SEALS_MAX, STATE_PART_BYTES,
+};
 use crate::types::point::Point;
 use crate::types::seal::Seal;
 
@@ -41,11 +43,11 @@ pub(crate) fn send_seals(ctx: &mut EventContext, peer: PeerId, request: u32, aft
         }
         seals.push(stored.seal);
     }
-    ctx.out.send(peer, Message::Seals { request, seals });
+    ctx.out.send(peer, PeerMessage::Seals { request, seals });
 }
 
 /// Removes an unchanged registry or voter list, which peers would refuse. A jump stores both.
-fn strip_unchanged_member_lists(db: &dyn Reader, seal: &mut Seal) {
+fn strip_unchanged_member_lists(db: &dyn DbView, seal: &mut Seal) {
     if seal.registry.is_none() || seal.voters.is_none() {
         return;
     }
@@ -61,7 +63,7 @@ fn strip_unchanged_member_lists(db: &dyn Reader, seal: &mut Seal) {
 }
 
 /// Answers with one part of the encoded state at a seal.
-pub(crate) fn state_part(db: &dyn Reader, request: u32, index: u64, part: u32) -> Message {
+pub(crate) fn state_part(db: &dyn DbView, request: u32, index: u64, part: u32) -> PeerMessage {
     let state = db.get(Table::States, &tables::index_key(index));
     let from = usize::try_from(part).unwrap_or(usize::MAX).saturating_mul(STATE_PART_BYTES);
     if let Some(state) = state.as_deref()
@@ -70,45 +72,45 @@ pub(crate) fn state_part(db: &dyn Reader, request: u32, index: u64, part: u32) -
         let rest = &state[from..];
         let bytes = rest[..rest.len().min(STATE_PART_BYTES)].to_vec();
         let bytes_total = u32::try_from(state.len()).expect("values are at most 4 MiB");
-        return Message::State { request, bytes_total, bytes };
+        return PeerMessage::State { request, bytes_total, bytes };
     }
-    Message::Gone { request }
+    PeerMessage::Gone { request }
 }
 
 /// Answers with the first point of a peer's locator that is on our best chain.
 pub(crate) fn common_point(
-    db: &dyn Reader,
+    db: &dyn DbView,
     request: u32,
     locator: &[Point],
     chain: &Chain,
-) -> Message {
+) -> PeerMessage {
     match chain.intersect(locator, db) {
-        Some(point) => Message::Intersect { request, point },
-        None => Message::Gone { request },
+        Some(point) => PeerMessage::Intersect { request, point },
+        None => PeerMessage::Gone { request },
     }
 }
 
 /// Answers with the headers of our best chain above a point.
-pub(crate) fn headers(db: &dyn Reader, request: u32, above: &Point, chain: &Chain) -> Message {
+pub(crate) fn headers(db: &dyn DbView, request: u32, above: &Point, chain: &Chain) -> PeerMessage {
     match chain.headers_above(above, db) {
-        Some(headers) => Message::Headers { request, headers },
-        None => Message::Gone { request },
+        Some(headers) => PeerMessage::Headers { request, headers },
+        None => PeerMessage::Gone { request },
     }
 }
 
 /// The headers up to a block of any fork, as far as they are above the newest seal.
-pub(crate) fn ancestors(db: &dyn Reader, request: u32, of: &Point, chain: &Chain) -> Message {
+pub(crate) fn ancestors(db: &dyn DbView, request: u32, of: &Point, chain: &Chain) -> PeerMessage {
     let branch = chain.branch(of, ANCESTORS_MAX, db);
     let headers: Vec<_> = branch.iter().map(|header| (**header).clone()).collect();
     if headers.last().is_some_and(|last| last.point() == *of) {
-        Message::Headers { request, headers }
+        PeerMessage::Headers { request, headers }
     } else {
-        Message::Gone { request }
+        PeerMessage::Gone { request }
     }
 }
 
 /// Bodies of blocks of any fork: those of the first points, as many as fit and as we have.
-pub(crate) fn bodies(db: &dyn Reader, request: u32, points: &[Point]) -> Message {
+pub(crate) fn bodies(db: &dyn DbView, request: u32, points: &[Point]) -> PeerMessage {
     let mut bodies = Vec::new();
     let mut bytes = 0;
     for point in points {
@@ -124,5 +126,9 @@ pub(crate) fn bodies(db: &dyn Reader, request: u32, points: &[Point]) -> Message
             break;
         }
     }
-    if bodies.is_empty() { Message::Gone { request } } else { Message::Bodies { request, bodies } }
+    if bodies.is_empty() {
+        PeerMessage::Gone { request }
+    } else {
+        PeerMessage::Bodies { request, bodies }
+    }
 }

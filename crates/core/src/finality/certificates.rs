@@ -30,7 +30,7 @@ use std::rc::Rc;
 
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Ruling;
-use crate::contract::tables::{self, Overlay, Reader, StoredSeal, Table};
+use crate::contract::tables::{self, DbView, Overlay, StoredSeal, Table};
 use crate::rules::quorum::{Electorate, QuorumError};
 use crate::rules::sealed::Anchor;
 use crate::types::block::genesis;
@@ -39,7 +39,7 @@ use crate::types::key::Verifier;
 use crate::types::network::{Listed, Network};
 use crate::types::seal::{Quorum, Seal, Step};
 
-pub use fetch::Checked;
+pub use fetch::CheckedPage;
 use fetch::SealFetcher;
 
 /// Requests for seals below the floor are numbered from here, to differ from those for new seals.
@@ -125,7 +125,7 @@ impl Certificates {
     pub(crate) fn open(
         network: Rc<Network>,
         verifier: Verifier,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Result<Certificates, &'static str> {
         let fetch = SealFetcher::new(network.clock.slot_ms, 0);
         let mut certificates = Certificates::at_genesis(network, verifier, fetch);
@@ -133,14 +133,14 @@ impl Certificates {
         Ok(certificates)
     }
 
-    fn load(&mut self, db: &dyn Reader) -> Result<(), &'static str> {
+    fn load(&mut self, db: &dyn DbView) -> Result<(), &'static str> {
         match tables::last_seal(db)? {
             Some(stored) => self.load_at(db, &stored),
             None => Ok(()),
         }
     }
 
-    fn load_at(&mut self, db: &dyn Reader, stored: &StoredSeal) -> Result<(), &'static str> {
+    fn load_at(&mut self, db: &dyn DbView, stored: &StoredSeal) -> Result<(), &'static str> {
         let voters = voters_after(db, &self.network, stored.checkpoint().index)
             .ok_or("the voters of the last seal")?;
         let electorate = Rc::new(Electorate::new(&voters));
@@ -152,7 +152,7 @@ impl Certificates {
     }
 
     /// Goes on from the newest seal in the database, after later ones have been deleted.
-    fn reload(&mut self, db: &dyn Reader) {
+    fn reload(&mut self, db: &dyn DbView) {
         let fetch =
             std::mem::replace(&mut self.fetch, SealFetcher::new(self.network.clock.slot_ms, 0));
         *self = Certificates::at_genesis(self.network.clone(), self.verifier.clone(), fetch);
@@ -196,7 +196,7 @@ impl Certificates {
     }
 
     /// The voters who have signed one of our seals. They are usually the present ones.
-    pub(crate) fn signers_of(&self, seal: &Checkpoint, db: &dyn Reader) -> Option<Rc<Electorate>> {
+    pub(crate) fn signers_of(&self, seal: &Checkpoint, db: &dyn DbView) -> Option<Rc<Electorate>> {
         if seal.signers == self.last.voters {
             return Some(self.electorate.clone());
         }
@@ -204,7 +204,7 @@ impl Certificates {
     }
 
     /// The voters on the seal of an index. Empty if we lack the seal before it.
-    pub(crate) fn voters(&self, index: u64, db: &dyn Reader) -> Vec<Voter> {
+    pub(crate) fn voters(&self, index: u64, db: &dyn DbView) -> Vec<Voter> {
         let electorate = self.electorate_of(index, db);
         electorate.map(|electorate| electorate.voters().to_vec()).unwrap_or_default()
     }
@@ -233,7 +233,7 @@ impl Certificates {
 
     /// Checks everything of a seal but its signatures, and says how it relates to those that we
     /// hold.
-    fn classify(&self, seal: &Seal, db: &dyn Reader) -> Result<SealRelation, SealError> {
+    fn classify(&self, seal: &Seal, db: &dyn DbView) -> Result<SealRelation, SealError> {
         let checkpoint = &seal.certificate.checkpoint;
         let next = self.last.index + 1;
         if checkpoint.index == 0 {
@@ -374,7 +374,7 @@ impl Certificates {
     }
 
     /// The checkpoint that we hold for an index.
-    fn stored_checkpoint(&self, index: u64, db: &dyn Reader) -> Option<Checkpoint> {
+    fn stored_checkpoint(&self, index: u64, db: &dyn DbView) -> Option<Checkpoint> {
         if index == self.last.index {
             return Some(self.last);
         }
@@ -382,7 +382,7 @@ impl Certificates {
     }
 
     /// The voters on the seal of an index, up to the next one.
-    fn electorate_of(&self, index: u64, db: &dyn Reader) -> Option<Rc<Electorate>> {
+    fn electorate_of(&self, index: u64, db: &dyn DbView) -> Option<Rc<Electorate>> {
         let before = index.checked_sub(1)?;
         if before == self.last.index {
             return Some(self.electorate.clone());
@@ -395,7 +395,7 @@ impl Certificates {
     /// then, because its chain is not that of the network. Compares only once after each new seal.
     pub(crate) fn find_contradiction(
         &mut self,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Option<(Checkpoint, Checkpoint)> {
         if self.has_checked_network_file {
             return None;
@@ -445,7 +445,7 @@ impl Certificates {
 
     /// The index of the newest listed checkpoint that we hold without a certificate, although there
     /// may be one.
-    fn newest_uncertified_index(&self, db: &dyn Reader) -> Option<u64> {
+    fn newest_uncertified_index(&self, db: &dyn DbView) -> Option<u64> {
         self.network
             .checkpoints
             .iter()
@@ -469,7 +469,7 @@ impl Certificates {
     pub(crate) fn for_old_seals(
         network: Rc<Network>,
         verifier: Verifier,
-        db: &dyn Reader,
+        db: &dyn DbView,
         after: u64,
         end: u64,
     ) -> Certificates {
@@ -484,7 +484,7 @@ impl Certificates {
     }
 
     /// Whether a fetched old seal agrees with our stored blocks and seals. True for new seals.
-    fn matches_stored_history(&self, seal: &Checkpoint, db: &dyn Reader) -> bool {
+    fn matches_stored_history(&self, seal: &Checkpoint, db: &dyn DbView) -> bool {
         if self.backfill_end_index.is_none() {
             return true;
         }
@@ -502,7 +502,7 @@ fn can_precede(held: &Checkpoint, listed: &Checkpoint) -> bool {
 /// The voters that the seal of an index names for the next one; those of genesis are the founders.
 /// Seals bring voters only when these change, so they are read from the seal that brought them
 /// last. `None` for a seal that is not here.
-pub fn voters_after(db: &dyn Reader, network: &Network, index: u64) -> Option<Vec<Voter>> {
+pub fn voters_after(db: &dyn DbView, network: &Network, index: u64) -> Option<Vec<Voter>> {
     let brought_at = if index == 0 { 0 } else { tables::seal(db, index)?.voters_at };
     match brought_at {
         0 => Some(Anchor::genesis(network).state.voters),

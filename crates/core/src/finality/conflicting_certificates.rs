@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Ruling;
 use crate::contract::status::ConflictStatus;
-use crate::contract::tables::{self, Reader, Table};
+use crate::contract::tables::{self, DbView, Table};
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::Timestamp;
 use crate::types::seal::Quorum;
@@ -57,7 +57,7 @@ impl ConflictingCertificate {
 impl ConflictKeeper {
     /// Reads the conflicts back from the database. A damaged record is skipped, since it proves
     /// nothing any more.
-    pub(crate) fn open(db: &dyn Reader) -> ConflictKeeper {
+    pub(crate) fn open(db: &dyn DbView) -> ConflictKeeper {
         let all = tables::entries(db, Table::Evidence, tables::conflict_key(0));
         let parsed = all.filter_map(|(_, value)| tables::parse::<ConflictingCertificate>(&value));
         let status =

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Note;
 use crate::contract::status::HaltStatus;
-use crate::contract::tables::{self, Batch, Reader, Table};
+use crate::contract::tables::{self, Batch, DbView, Table};
 use crate::rules::refusal::Refusal;
 use crate::types::checkpoint::{Checkpoint, Voter};
 use crate::types::clock::Timestamp;
@@ -59,7 +59,7 @@ pub enum HaltReason {
 impl Halt {
     /// Reads the halt back from the database. A record that cannot be read is an error: the node
     /// must not go on because of it.
-    pub fn open(db: &dyn Reader) -> Result<Halt, &'static str> {
+    pub fn open(db: &dyn DbView) -> Result<Halt, &'static str> {
         let record = read(db);
         let is_there = db.get(Table::Halt, HALT_ROW_KEY).is_some();
         if is_there && record.is_none() {
@@ -108,7 +108,7 @@ impl Halt {
 }
 
 /// Reads the record of a halt, if there is one that can be read.
-pub fn read(db: &dyn Reader) -> Option<HaltRecord> {
+pub fn read(db: &dyn DbView) -> Option<HaltRecord> {
     db.get(Table::Halt, HALT_ROW_KEY).as_deref().and_then(tables::parse)
 }
 
@@ -223,8 +223,8 @@ mod tests {
         let mut ctx = fixture::event_context(&network, 1_000, &before);
         halt.halt(&mut ctx, reason, voters);
         let mut notes = Vec::new();
-        for effect in ctx.out.take(ctx.db.into_batch()) {
-            match effect {
+        for output in ctx.out.take(ctx.db.into_batch()) {
+            match output {
                 Output::Persist(batch) => disk.write(batch),
                 Output::Note(note) => notes.push(note),
                 Output::Guard(_)
@@ -240,7 +240,7 @@ mod tests {
                 | Output::Stop(_)
                 | Output::Append(_)
                 | Output::Flush
-                | Output::Intake => panic!("nothing leaves: {effect:?}"),
+                | Output::Intake => panic!("nothing leaves: {output:?}"),
             }
         }
         notes

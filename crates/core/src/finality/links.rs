@@ -6,7 +6,7 @@
 
 use super::certificates::voters_after;
 use crate::contract::pruned;
-use crate::contract::tables::{self, Reader, RowKind, StoredSeal};
+use crate::contract::tables::{self, DbView, RowKind, StoredSeal};
 use crate::rules::proof::{SignedSeal, Trusted};
 use crate::types::network::Network;
 
@@ -56,7 +56,7 @@ impl SealBisection {
 /// The links from a trusted seal to the one of the index `newest`. `None` if a link is missing, or
 /// if a proof cannot hold as many as are needed.
 pub(crate) fn find_links(
-    db: &dyn Reader,
+    db: &dyn DbView,
     network: &Network,
     mut trusted: Trusted,
     newest: u64,
@@ -94,7 +94,7 @@ pub(crate) fn find_links(
 
 /// The first round seal from an index on that can be shown with its voters.
 pub(crate) fn first_signed_seal_from(
-    db: &dyn Reader,
+    db: &dyn DbView,
     network: &Network,
     from: u64,
 ) -> Option<SignedSeal> {
@@ -107,11 +107,11 @@ pub(crate) fn first_signed_seal_from(
 }
 
 /// The seal of an index with its voters, if it is certified and not pruned.
-pub(crate) fn signed_seal(db: &dyn Reader, network: &Network, index: u64) -> Option<SignedSeal> {
+pub(crate) fn signed_seal(db: &dyn DbView, network: &Network, index: u64) -> Option<SignedSeal> {
     with_voters(db, network, tables::seal(db, index)?)
 }
 
-fn with_voters(db: &dyn Reader, network: &Network, stored: StoredSeal) -> Option<SignedSeal> {
+fn with_voters(db: &dyn DbView, network: &Network, stored: StoredSeal) -> Option<SignedSeal> {
     if !stored.is_certified() {
         return None;
     }

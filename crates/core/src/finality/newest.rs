@@ -9,7 +9,7 @@
 use std::cmp::Ordering;
 use std::rc::Rc;
 
-use crate::contract::tables::{self, Overlay, Reader, StoredSeal, Table};
+use crate::contract::tables::{self, DbView, Overlay, StoredSeal, Table};
 use crate::rules::beats::{Beats, BlockBeats};
 use crate::rules::pace::UNSEALED_ROUNDS_MAX;
 use crate::rules::plan::Plans;
@@ -51,7 +51,7 @@ impl NewestSeals {
     }
 
     /// Reads the states of adopted seals. The last one is that of the newest.
-    pub(crate) fn load(mut self, db: &dyn Reader) -> Result<NewestSeals, &'static str> {
+    pub(crate) fn load(mut self, db: &dyn DbView) -> Result<NewestSeals, &'static str> {
         for (key, value) in tables::entries(db, Table::States, Vec::new()) {
             let state: SealedState = tables::parse(&value).ok_or("the state of a seal")?;
             let seal = db.get(Table::Seals, &key).ok_or("the seal of a state")?;
@@ -108,7 +108,7 @@ impl NewestSeals {
     }
 
     /// The certified seal after an index.
-    pub(crate) fn certified_after(&self, index: u64, db: &dyn Reader) -> Option<Checkpoint> {
+    pub(crate) fn certified_after(&self, index: u64, db: &dyn DbView) -> Option<Checkpoint> {
         if index >= self.certified.index {
             return None;
         }
@@ -116,7 +116,7 @@ impl NewestSeals {
     }
 
     /// The last seal whose block has this height, among those that are certified and not adopted.
-    pub(crate) fn at_height(&self, height: Height, db: &dyn Reader) -> Option<Checkpoint> {
+    pub(crate) fn at_height(&self, height: Height, db: &dyn DbView) -> Option<Checkpoint> {
         let mut low = self.adopted.index;
         let mut high = self.certified.index + 1;
         // Heights ascend with the index.
@@ -154,7 +154,7 @@ impl NewestSeals {
     }
 
     /// Marks the next certified seal as adopted. `anchor` is its state, if it is a round seal.
-    pub(crate) fn adopt(&mut self, seal: Checkpoint, anchor: Option<Rc<Anchor>>, db: &dyn Reader) {
+    pub(crate) fn adopt(&mut self, seal: Checkpoint, anchor: Option<Rc<Anchor>>, db: &dyn DbView) {
         debug_assert_eq!(self.next_to_adopt, Some(seal), "seals are adopted in order");
         self.next_to_adopt = self.certified_after(seal.index, db);
         self.adopted = seal;
@@ -192,7 +192,7 @@ impl NewestSeals {
     }
 
     /// Whether a seal above the adopted one names this block.
-    pub(crate) fn is_certified(&self, point: &Point, db: &dyn Reader) -> bool {
+    pub(crate) fn is_certified(&self, point: &Point, db: &dyn DbView) -> bool {
         self.at_height(point.height, db).is_some_and(|seal| seal.block == point.hash)
     }
 

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::rules::decisions::{self, Ballots, Decided};
-use crate::rules::quorum::is_two_thirds;
+use crate::rules::quorum::exceeds_two_thirds;
 use crate::rules::sealed::SealedState;
 use crate::types::address::Address;
 use crate::types::checkpoint::Voter;
@@ -265,13 +265,13 @@ impl<'a> AdmissionForecast<'a> {
         let mut reached = total_weight(&yes);
         let mut needed = 0;
         for voter in &silent {
-            if !is_two_thirds(reached, total) {
+            if !exceeds_two_thirds(reached, total) {
                 reached += u64::from(voter.weight);
                 needed += 1;
             }
         }
 
-        let stage = if !is_two_thirds(reached, total) {
+        let stage = if !exceeds_two_thirds(reached, total) {
             // Even the votes of all silent voters would not be enough.
             JoinStage::Declined
         } else if needed == 0 {

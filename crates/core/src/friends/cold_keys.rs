@@ -15,7 +15,7 @@ use crate::rules::sealed::SealedState;
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
 use crate::types::clock::Round;
-use crate::types::cold_key::{ColdKey, ColdOrder, ColdRefusal, ORDERS_MAX, Role};
+use crate::types::cold_key::{ColdKey, ColdRefusal, KeyReplacement, ORDERS_MAX, Role};
 use crate::types::decision::Decision;
 use crate::types::key::{PublicKey, Verifier};
 use crate::types::network::Network;
@@ -46,13 +46,13 @@ impl ColdKeys {
     /// Applies a cold key's order that `sender` has written in `round`. An invalid one is ignored.
     pub(crate) fn apply(
         &mut self,
-        order: &ColdOrder,
+        order: &KeyReplacement,
         sender: PublicKey,
         round: Round,
         network: &Network,
         verifier: &Verifier,
     ) {
-        let ColdOrder { role, number, cold, named, .. } = *order;
+        let KeyReplacement { role, number, cold, named, .. } = *order;
         // A seat begins with an order that the node writes itself, and that names the node's own key.
         let is_first = role == Role::Board
             && number == 1
@@ -91,7 +91,7 @@ impl ColdKeys {
 
     /// Whether an order is the next one of its seat, and which seat that is. The signatures are not
     /// checked.
-    pub(crate) fn check(&self, order: &ColdOrder) -> Result<usize, ColdRefusal> {
+    pub(crate) fn check(&self, order: &KeyReplacement) -> Result<usize, ColdRefusal> {
         let at = *self.seat_of.get(&order.cold).ok_or(ColdRefusal::Unknown)?;
         let seat = &self.seats[at];
         if seat.cold_key != order.cold {
@@ -210,16 +210,16 @@ mod tests {
             founders
         }
 
-        fn order(&self, (role, number, cold, named): (Role, u64, u8, u8)) -> ColdOrder {
-            ColdOrder::sign(role, number, [&key(cold), &key(named)], &self.1.id())
+        fn order(&self, (role, number, cold, named): (Role, u64, u8, u8)) -> KeyReplacement {
+            KeyReplacement::sign(role, number, [&key(cold), &key(named)], &self.1.id())
         }
 
         fn write(&mut self, sender: u8, order: (Role, u64, u8, u8)) {
             self.apply(sender, &self.order(order));
         }
 
-        fn apply(&mut self, sender: u8, order: &ColdOrder) {
-            let order = ColdOrder::parse(&order.to_text()).unwrap();
+        fn apply(&mut self, sender: u8, order: &KeyReplacement) {
+            let order = KeyReplacement::parse(&order.to_text()).unwrap();
             self.0.apply(&order, key(sender).public(), Round(0), &self.1, &Verifier::default());
         }
 
@@ -243,7 +243,7 @@ mod tests {
         net.write(1, (Role::Board, 1, 11, 1));
         net.write(1, (Role::Cold, 2, 1, 11));
         net.write(1, (Role::Board, 2, 1, 12));
-        let forged = ColdOrder { cold: key(10).public(), ..net.order((Role::Cold, 2, 1, 11)) };
+        let forged = KeyReplacement { cold: key(10).public(), ..net.order((Role::Cold, 2, 1, 11)) };
         net.apply(1, &forged);
         assert_eq!(net.shown(), [(10, 1, None)]);
         // The next board has the cold key from its first moment.
@@ -256,7 +256,8 @@ mod tests {
     #[test]
     fn nobody_names_a_key_of_somebody_else() {
         let mut net = Founders::new();
-        let unasked = ColdOrder { named: key(2).public(), ..net.order((Role::Board, 2, 10, 20)) };
+        let unasked =
+            KeyReplacement { named: key(2).public(), ..net.order((Role::Board, 2, 10, 20)) };
         net.apply(1, &unasked);
         // Only a member's own record makes a seat, or strangers could make any number.
         net.write(1, (Role::Board, 1, 11, 2));

@@ -25,9 +25,9 @@ use serde::{Deserialize, Serialize};
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Note;
 use crate::contract::pruned;
-use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
+use crate::contract::tables::{self, DbView, Overlay, RowKind, Table};
 use crate::p2p::peers::{Peer, Peers};
-use crate::rules::quorum::is_two_thirds;
+use crate::rules::quorum::exceeds_two_thirds;
 use crate::rules::sealed::SealedState;
 use crate::types::checkpoint::Voter;
 use crate::types::clock::Timestamp;
@@ -36,7 +36,7 @@ use crate::types::invitation::{
     INVITATION_MS, JoinRequest, JoinVerdict, OpenInvitation, Revocation,
 };
 use crate::types::key::{PublicKey, Verifier};
-use crate::types::message::{Message, REVOCATIONS_PER_MESSAGE_MAX};
+use crate::types::message::{PeerMessage, REVOCATIONS_PER_MESSAGE_MAX};
 use crate::types::name::Name;
 use crate::types::network::Network;
 
@@ -55,7 +55,7 @@ const OWN_INVITATIONS_MAX: usize = 64;
 
 /// The requests to join the network, by the one-time keys of their invitations.
 pub struct JoinRequests {
-    requests: BTreeMap<PublicKey, Invited>,
+    requests: BTreeMap<PublicKey, StoredJoinRequest>,
     /// The other voters who have declined each of these requests. They tell us again after a
     /// restart.
     declining_voters: BTreeMap<PublicKey, BTreeSet<PublicKey>>,
@@ -64,7 +64,7 @@ pub struct JoinRequests {
 
 /// A request, and the member who has invited its sender.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Invited {
+pub struct StoredJoinRequest {
     pub request: JoinRequest,
     pub inviter: PublicKey,
     /// Whether the request is over: its sender has become a member, or our operator has declined
@@ -74,9 +74,9 @@ pub struct Invited {
 
 impl JoinRequests {
     /// Reads the requests from the database.
-    pub fn open(db: &dyn Reader) -> JoinRequests {
+    pub fn open(db: &dyn DbView) -> JoinRequests {
         let requests = tables::entries(db, Table::JoinRequests, Vec::new())
-            .filter_map(|(_, value)| tables::parse::<Invited>(&value))
+            .filter_map(|(_, value)| tables::parse::<StoredJoinRequest>(&value))
             .map(|invited| (invited.request.invitation, invited))
             .collect();
         JoinRequests {
@@ -87,7 +87,7 @@ impl JoinRequests {
     }
 
     /// All open requests.
-    pub fn list(&self) -> impl Iterator<Item = &Invited> {
+    pub fn list(&self) -> impl Iterator<Item = &StoredJoinRequest> {
         self.requests.values().filter(|invited| !invited.is_admitted)
     }
 
@@ -108,12 +108,12 @@ impl JoinRequests {
 
     /// Sends a member all open requests, and the revocations.
     pub fn greet(&self, ctx: &mut EventContext, peer: &Peer) {
-        for Invited { request, .. } in self.list() {
-            ctx.out.send(peer.id, Message::Join(Box::new(*request)));
+        for StoredJoinRequest { request, .. } in self.list() {
+            ctx.out.send(peer.id, PeerMessage::Join(Box::new(*request)));
         }
         let revoked: Vec<_> = self.revocations().take(REVOCATIONS_PER_MESSAGE_MAX).collect();
         if !revoked.is_empty() {
-            ctx.out.send(peer.id, Message::Revoked(revoked));
+            ctx.out.send(peer.id, PeerMessage::Revoked(revoked));
         }
     }
 
@@ -170,11 +170,17 @@ impl JoinRequests {
             return JoinVerdict::Full;
         }
 
-        self.store(&mut ctx.db, Invited { request: *request, inviter, is_admitted: false });
+        self.store(
+            &mut ctx.db,
+            StoredJoinRequest { request: *request, inviter, is_admitted: false },
+        );
         self.endings.remove(&mut ctx.db, &request.applicant);
 
         let members = peers.masternodes().filter(|peer| peer.id != from.id);
-        ctx.out.broadcast(members.map(|peer| peer.id).collect(), Message::Join(Box::new(*request)));
+        ctx.out.broadcast(
+            members.map(|peer| peer.id).collect(),
+            PeerMessage::Join(Box::new(*request)),
+        );
         ctx.out.note(Note::JoinRequested { name: request.name, inviter });
         pending_verdict(request.name, state)
     }
@@ -201,19 +207,24 @@ impl JoinRequests {
             } else if !invited.is_admitted
                 && is_registered(&invited.request.applicant, state, network)
             {
-                self.store(&mut ctx.db, Invited { is_admitted: true, ..invited });
+                self.store(&mut ctx.db, StoredJoinRequest { is_admitted: true, ..invited });
             }
         }
         self.endings.remove_members(&mut ctx.db, |key| is_registered(key, state, network));
     }
 
-    fn is_undecided(&self, invited: &Invited) -> bool {
+    fn is_undecided(&self, invited: &StoredJoinRequest) -> bool {
         !invited.is_admitted
             || self.end_reason(&invited.request.applicant) == Some(JoinEndReason::Declined)
     }
 
     /// Records why a request ends, unless it is over already.
-    fn record_ending(&mut self, db: &mut Overlay, invited: &Invited, ending: JoinEndReason) {
+    fn record_ending(
+        &mut self,
+        db: &mut Overlay,
+        invited: &StoredJoinRequest,
+        ending: JoinEndReason,
+    ) {
         let JoinRequest { invitation, applicant, voucher, .. } = invited.request;
         if let Some(request) = self.undecided_request(&applicant)
             && request.invitation == invitation
@@ -246,7 +257,7 @@ impl JoinRequests {
         true
     }
 
-    fn store(&mut self, db: &mut Overlay, invited: Invited) {
+    fn store(&mut self, db: &mut Overlay, invited: StoredJoinRequest) {
         let key = invited.request.invitation;
         db.put(Table::JoinRequests, key.0.to_vec(), &invited);
         self.requests.insert(key, invited);
@@ -259,7 +270,7 @@ impl JoinRequests {
     }
 
     fn revocations(&self) -> impl Iterator<Item = Revocation> {
-        self.requests.values().filter_map(Invited::revocation)
+        self.requests.values().filter_map(StoredJoinRequest::revocation)
     }
 
     /// Whether a revocation would change something, if this member has signed it.
@@ -289,7 +300,7 @@ impl JoinRequests {
         let name = Name::parse("revoked").expect("it is a name");
         let signature = voucher.signature;
         let request = JoinRequest { invitation, voucher, applicant: inviter, name, signature };
-        self.store(db, Invited { request, inviter, is_admitted: true });
+        self.store(db, StoredJoinRequest { request, inviter, is_admitted: true });
     }
 
     pub(crate) fn is_revoked(&self, invitation: &PublicKey) -> bool {
@@ -306,7 +317,7 @@ impl JoinRequests {
     pub(crate) fn decline(&mut self, db: &mut Overlay, invitation: &PublicKey) {
         if let Some(invited) = self.requests.get(invitation).copied() {
             self.record_ending(db, &invited, JoinEndReason::Declined);
-            self.store(db, Invited { is_admitted: true, ..invited });
+            self.store(db, StoredJoinRequest { is_admitted: true, ..invited });
         }
     }
 
@@ -330,7 +341,7 @@ impl JoinRequests {
         let rest = voters.iter().filter(|voter| !decliners.contains(&voter.public_key));
         let rest_weight = rest.map(|voter| u64::from(voter.weight)).sum();
         let total_weight = voters.iter().map(|voter| u64::from(voter.weight)).sum();
-        !is_two_thirds(rest_weight, total_weight)
+        !exceeds_two_thirds(rest_weight, total_weight)
     }
 
     /// The requests that the members can still grant, although we or another voter have said no.
@@ -374,14 +385,16 @@ impl JoinRequests {
     pub(crate) fn open_invitations(
         &self,
         own: &PublicKey,
-        db: &dyn Reader,
+        db: &dyn DbView,
         now: Timestamp,
     ) -> Vec<OpenInvitation> {
         let mut open = own_invitations(db);
         open.retain(|invitation| {
             now < invitation.until() && !self.requests.contains_key(&invitation.key)
         });
-        for Invited { request, .. } in self.list().filter(|invited| invited.inviter == *own) {
+        for StoredJoinRequest { request, .. } in
+            self.list().filter(|invited| invited.inviter == *own)
+        {
             open.push(OpenInvitation {
                 key: request.invitation,
                 until_hour: request.voucher.until_hour,
@@ -422,7 +435,7 @@ fn pending_verdict(name: Name, state: &SealedState) -> JoinVerdict {
     JoinVerdict::Stands { name, is_taken }
 }
 
-impl Invited {
+impl StoredJoinRequest {
     /// The revocation that this entry stands for, if it is one.
     fn revocation(&self) -> Option<Revocation> {
         let JoinRequest { invitation, voucher, applicant, .. } = self.request;
@@ -430,7 +443,7 @@ impl Invited {
     }
 }
 
-fn own_invitations(db: &dyn Reader) -> Vec<OpenInvitation> {
+fn own_invitations(db: &dyn DbView) -> Vec<OpenInvitation> {
     pruned::rows(db, RowKind::Invitation, &[])
         .map_while(|(key, until_hour)| {
             Some(OpenInvitation { key: PublicKey(key.try_into().ok()?), until_hour })

@@ -21,7 +21,7 @@ mod serving;
 use super::alert_limits::SEND_MS_MAX;
 use super::watchers::Watchers;
 use crate::contract::event_context::EventContext;
-use crate::contract::tables::Reader;
+use crate::contract::tables::DbView;
 use crate::p2p::peers::{Peer, Peers};
 use crate::types::key::PublicKey;
 use crate::types::message::delegation::{DelegationCall, DelegationMessage};
@@ -40,7 +40,7 @@ pub struct Delegation {
 }
 
 impl Delegation {
-    pub(crate) fn open(own_key: PublicKey, db: &dyn Reader) -> Delegation {
+    pub(crate) fn open(own_key: PublicKey, db: &dyn DbView) -> Delegation {
         Delegation { asking: Asking::new(own_key), serving: Serving::open(db) }
     }
 

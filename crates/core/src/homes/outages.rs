@@ -27,16 +27,16 @@ use std::collections::BTreeMap;
 
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
-use crate::contract::tables::Reader;
+use crate::contract::tables::DbView;
 use crate::types::address::Address;
 use crate::types::allowance::Allowance;
 use crate::types::clock::{DAY_MS, Monotonic, Now, Timestamp};
 use crate::types::codec;
 use crate::types::hash::{Hash, hash};
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::message::outage::{LOG_ENTRIES_MAX, Log, OutageMessage};
 
-pub use history::{History, Outage, OutageCause, Tally, UnattributedOutage};
+pub use history::{History, Outage, OutageCause, UnattributedOutage, UptimeTally};
 use recorder::OutageRecorder;
 pub(crate) use recorder::{LostConnection, Observations, PresenceObservation};
 pub(crate) use review::OutageLogReview;
@@ -111,7 +111,7 @@ impl Outages {
         own_address: Address,
         now: Monotonic,
         newest_block: Timestamp,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Outages {
         let mut held = rows::load(db);
         let stored =
@@ -363,5 +363,5 @@ fn digest(log: &Log) -> Hash {
 }
 
 fn send(ctx: &mut EventContext, to: Vec<PeerId>, message: OutageMessage) {
-    ctx.out.broadcast(to, Message::Outage(message));
+    ctx.out.broadcast(to, PeerMessage::Outage(message));
 }

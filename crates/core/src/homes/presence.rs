@@ -50,7 +50,7 @@ use crate::p2p::peers::{ClosedPeer, Peers};
 use crate::rules::sealed::SealedState;
 use crate::types::clock::{Monotonic, Now, Round, Slot, Timestamp};
 use crate::types::key::PublicKey;
-use crate::types::message::{ByeReason, Message};
+use crate::types::message::{ByeReason, PeerMessage};
 use crate::types::network::Network;
 pub use crate::types::watch::AHEAD_MS;
 use crate::types::watch::{LifeSign, WatchMessage};
@@ -818,7 +818,7 @@ impl Absence {
 }
 
 pub(super) fn send(ctx: &mut EventContext, to: PeerId, message: WatchMessage) {
-    ctx.out.send(to, Message::Watch(Box::new(message)));
+    ctx.out.send(to, PeerMessage::Watch(Box::new(message)));
 }
 
 /// Sends a message to all connected members except `from`.
@@ -829,7 +829,7 @@ pub fn send_to_all(
     message: WatchMessage,
 ) {
     let others = peers.masternodes().filter(|peer| Some(peer.id) != from);
-    ctx.out.broadcast(others.map(|peer| peer.id).collect(), Message::Watch(Box::new(message)));
+    ctx.out.broadcast(others.map(|peer| peer.id).collect(), PeerMessage::Watch(Box::new(message)));
 }
 
 #[cfg(test)]

@@ -38,16 +38,18 @@ use serde::{Deserialize, Serialize};
 use super::alert_limits::{DAILY_ALERTS_PER_MEMBER_MAX, OVER_LIMIT_WAIT_MS};
 use super::presence::{AHEAD_MS, Identity, Presence};
 use crate::contract::event_context::EventContext;
-use crate::contract::tables::{self, Reader, Table};
+use crate::contract::tables::{self, DbView, Table};
 use crate::p2p::peers::{Peer, Peers};
 use crate::rules::sealed::SealedState;
 use crate::types::clock::{DAY_MS, Monotonic, Now, Timestamp};
 use crate::types::contact::Contact;
 use crate::types::key::PublicKey;
-use crate::types::message::Message;
-use crate::types::message::preferences::OwnerWishes;
+use crate::types::message::PeerMessage;
+use crate::types::message::preferences::OwnerAlertSettings;
 use crate::types::network::{Network, Source};
-use crate::types::watch::{Entrusted, Notice, Occasion, Sending, SendingReport, Told, WatchCall};
+use crate::types::watch::{
+    Notice, Occasion, Sending, SendingReport, Told, WatchCall, WatcherAssignment,
+};
 use exposure::Exposure;
 use readers::ReaderWatchers;
 use statements::EarlyStatement;
@@ -82,7 +84,7 @@ const OWNERS_ALWAYS_LISTED_MAX: usize = 32;
 /// its owner has received.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Watched {
-    request: Entrusted,
+    request: WatcherAssignment,
     /// The last message of each kind, whichever watcher has sent it.
     told: BTreeMap<Occasion, Told>,
     /// When the present day of the daily limit began, and how many messages we have sent since
@@ -96,7 +98,7 @@ pub struct Watchers {
     /// The contact of our own owner. Watchers get it only if other members may write to it.
     owner_contact: Option<Contact>,
     /// What our watchers learn beside the contact. `None` until the driver has given it.
-    wishes: Option<OwnerWishes>,
+    alert_settings: Option<OwnerAlertSettings>,
     /// Our dealings with the readers. `None` unless the network is a coin's.
     readers: Option<ReaderWatchers>,
     exposure: Exposure,
@@ -235,7 +237,7 @@ impl Watchers {
         owner_contact: Option<Contact>,
         network: &Network,
         now: Monotonic,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Watchers {
         let stored = tables::entries(db, Table::Watched, Vec::new());
         let watched = stored.filter_map(|(key, value)| {
@@ -251,7 +253,7 @@ impl Watchers {
         Watchers {
             own_key,
             owner_contact,
-            wishes: None,
+            alert_settings: None,
             readers,
             exposure: Exposure::load(db),
             own_alert_channels: None,
@@ -272,12 +274,12 @@ impl Watchers {
     }
 
     /// The request that this node sends to its own watchers.
-    pub fn own_request(&self) -> &Entrusted {
+    pub fn own_request(&self) -> &WatcherAssignment {
         &self.watched[&self.own_key].request
     }
 
     /// The request of a member that has chosen this node as one of its watchers.
-    pub fn request_of(&self, member: &PublicKey) -> Option<&Entrusted> {
+    pub fn request_of(&self, member: &PublicKey) -> Option<&WatcherAssignment> {
         let request = &self.watched.get(member)?.request;
         request.watchers.contains(&self.own_key).then_some(request)
     }
@@ -539,11 +541,16 @@ impl Watchers {
 
     /// Handles a member's request that we start or stop watching it. The counter of the daily limit
     /// is kept, or the member could reset it.
-    pub(crate) fn entrusted(&mut self, ctx: &mut EventContext, peer: &Peer, request: &Entrusted) {
+    pub(crate) fn entrusted(
+        &mut self,
+        ctx: &mut EventContext,
+        peer: &Peer,
+        request: &WatcherAssignment,
+    ) {
         let Some(member) = peer.key else { return };
         let is_ours = request.contact.is_some() && request.watchers.contains(&self.own_key);
         if is_ours || self.watched.contains_key(&member) {
-            let request = if is_ours { request.clone() } else { Entrusted::default() };
+            let request = if is_ours { request.clone() } else { WatcherAssignment::default() };
             self.store_request(member, request);
             self.note_self_reliance(peer);
         }
@@ -557,11 +564,11 @@ impl Watchers {
             } else {
                 Sending { mail: false, pages: false, has_failed: false }
             };
-            ctx.out.send(peer.id, Message::Sending(sending));
+            ctx.out.send(peer.id, PeerMessage::Sending(sending));
         }
     }
 
-    fn store_request(&mut self, member: PublicKey, request: Entrusted) {
+    fn store_request(&mut self, member: PublicKey, request: WatcherAssignment) {
         let watched = self.watched.entry(member).or_default();
         if watched.request == request {
             return;
@@ -630,7 +637,7 @@ impl Watchers {
 
         self.send_request(ctx, peer);
         if self.has_client(ctx.now.mono) {
-            ctx.out.send(peer.id, Message::Sending(self.capabilities_for(&member)));
+            ctx.out.send(peer.id, PeerMessage::Sending(self.capabilities_for(&member)));
         }
         self.repeat_statements(ctx, peer);
     }
@@ -696,7 +703,7 @@ impl Watchers {
         for (peer, key, before) in members {
             let sending = self.capabilities_for(&key);
             if is_first || sending != before {
-                ctx.out.send(peer, Message::Sending(sending));
+                ctx.out.send(peer, PeerMessage::Sending(sending));
             }
         }
     }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::upgrade::UpgradeVotes;
 use crate::contract::event_context::EventContext;
-use crate::contract::tables::{self, Reader, Table};
+use crate::contract::tables::{self, DbView, Table};
 use crate::rules::decisions::{Choice, is_fresh};
 use crate::rules::refusal::Refusal;
 use crate::rules::sealed::{Anchor, SealedState};
@@ -64,7 +64,7 @@ pub struct BallotKeeper {
 
 impl BallotKeeper {
     /// Reads our ballot from the database.
-    pub fn open(own: PublicKey, db: &dyn Reader) -> BallotKeeper {
+    pub fn open(own: PublicKey, db: &dyn DbView) -> BallotKeeper {
         let ballot = db.get(Table::Ballot, OWN_BALLOT_KEY).and_then(|bytes| tables::parse(&bytes));
         BallotKeeper {
             own,

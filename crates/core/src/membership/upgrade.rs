@@ -9,7 +9,7 @@
 //! it has run since the first four seals of a network with a profile.
 //! After `members upgrade --no` it does not vote by itself.
 
-use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
+use crate::contract::tables::{self, DbView, Overlay, RowKind, Table};
 use crate::rules::decisions;
 use crate::rules::sealed::SealedState;
 use crate::types::clock::Round;
@@ -40,7 +40,7 @@ pub(crate) struct UpgradeVotes {
 
 impl UpgradeVotes {
     /// Reads the operator's votes from the database.
-    pub(crate) fn open(db: &dyn Reader) -> UpgradeVotes {
+    pub(crate) fn open(db: &dyn DbView) -> UpgradeVotes {
         UpgradeVotes {
             rules_2_vote_expiry: read_vote_expiry(db, &[]),
             switch_vote_expiry: read_vote_expiry(db, SWITCH_VOTE_KEY_SUFFIX),
@@ -140,7 +140,7 @@ impl UpgradeVotes {
     }
 }
 
-fn read_vote_expiry(db: &dyn Reader, key_suffix: &[u8]) -> Option<Round> {
+fn read_vote_expiry(db: &dyn DbView, key_suffix: &[u8]) -> Option<Round> {
     tables::parse(&db.get(Table::OwnRecords, &RowKind::Upgrade.key(key_suffix))?)
 }
 

@@ -18,14 +18,14 @@ use crate::coin::registry::ledger::LedgerFollower;
 use crate::coin::registry::readers::Readers;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
-use crate::contract::tables::Reader;
+use crate::contract::tables::DbView;
 use crate::homes::delegation::Delegation;
 use crate::homes::outages::{History, LostConnection, Outages};
 use crate::homes::presence::Presence;
 use crate::homes::watchers::Watchers;
 use crate::p2p::address_book::AddressBook;
 use crate::p2p::peers::{ClosedPeer, Peer, Peers};
-use crate::rules::quorum::is_two_thirds;
+use crate::rules::quorum::exceeds_two_thirds;
 use crate::rules::registry::WEIGHT_MAX;
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
@@ -36,7 +36,7 @@ use crate::types::member_test::TestMessage;
 use crate::types::message::ByeReason;
 use crate::types::message::delegation::{DelegationCall, DelegationMessage};
 use crate::types::message::outage::OutageMessage;
-use crate::types::message::preferences::OwnerWishes;
+use crate::types::message::preferences::OwnerAlertSettings;
 use crate::types::network::Source;
 use crate::types::point::Point;
 use crate::types::tx::Body;
@@ -72,7 +72,7 @@ pub(super) struct ChainProgress {
 }
 
 impl Availability {
-    pub(super) fn open(setup: &Setup, replica: &Replica, db: &dyn Reader) -> Availability {
+    pub(super) fn open(setup: &Setup, replica: &Replica, db: &dyn DbView) -> Availability {
         let chain = replica.blocks.chain();
         let network = &replica.network;
         let now = replica.started_at;
@@ -214,7 +214,7 @@ impl Availability {
                 true
             }
             WatchMessage::LifeSign(sign) => {
-                self.presence.heard_of(ctx, from, sign, &sealed.state, known)
+                self.presence.on_life_sign(ctx, from, sign, &sealed.state, known)
             }
             WatchMessage::Entrust(order) => {
                 // A former member stays a peer for its last turns. Nobody passes on a search for it,
@@ -267,13 +267,13 @@ impl Availability {
         self.watchers.set_contact(ctx, contact, &replica.peers);
     }
 
-    pub(super) fn set_wishes(
+    pub(super) fn set_alert_settings(
         &mut self,
         ctx: &mut EventContext,
         replica: &Replica,
-        wishes: OwnerWishes,
+        alert_settings: OwnerAlertSettings,
     ) {
-        self.watchers.set_wishes(ctx, wishes, &replica.peers);
+        self.watchers.set_alert_settings(ctx, alert_settings, &replica.peers);
     }
 
     pub(super) fn dial_watchers(&mut self, now: Monotonic) {
@@ -363,7 +363,7 @@ impl Availability {
     /// Whether enough voters answer right now for a seal. Unlike `lacks_online_quorum`, this gives
     /// a missing voter no time to come back. In a large network we have no connection with most
     /// voters, so there they count until we miss them or their heartbeat.
-    pub(super) fn reaches_quorum(&self, replica: &Replica, now: Monotonic) -> bool {
+    pub(super) fn has_answering_quorum(&self, replica: &Replica, now: Monotonic) -> bool {
         let voters = replica.blocks.certificates().electorate();
         let doubtful = match self.doubtful_members(replica) {
             Some(doubtful) => doubtful,
@@ -407,7 +407,7 @@ impl Availability {
         let voters = &replica.sealed_state().voters;
         let weight_min = voters.len() as u64;
         let doubtful_max = u64::from(WEIGHT_MAX) * self.presence.doubtful().count() as u64;
-        let has_enough = is_two_thirds(weight_min.saturating_sub(doubtful_max), weight_min);
+        let has_enough = exceeds_two_thirds(weight_min.saturating_sub(doubtful_max), weight_min);
         if has_enough && self.presence.cut_off().is_none() {
             return false;
         }
@@ -420,7 +420,7 @@ impl Availability {
                 online_weight += u64::from(voter.weight);
             }
         }
-        !is_two_thirds(online_weight, total_weight)
+        !exceeds_two_thirds(online_weight, total_weight)
     }
 
     /// Whether a member is down or cannot reach us. While we are cut off, every other member

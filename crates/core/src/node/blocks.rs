@@ -19,14 +19,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use super::setup::Setup;
-use crate::blocks::chain::{Chain, Change, HeaderVerdict};
+use crate::blocks::chain::{Chain, ChainChange, HeaderVerdict};
 use crate::blocks::mempool::Mempool;
 use crate::blocks::relay::Relay;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::{EventContext, SignatureConsumer};
 use crate::contract::note::Note;
 use crate::contract::status::Standing;
-use crate::contract::tables::Reader;
+use crate::contract::tables::DbView;
 use crate::fetch::sync::{self, Sync};
 use crate::finality::certificates::Certificates;
 use crate::finality::conflicting_certificates::ConflictKeeper;
@@ -41,8 +41,8 @@ use crate::types::evidence::Evidence;
 use crate::types::hash::TxId;
 use crate::types::header::SignedHeader;
 use crate::types::key::{PublicKey, Verifier};
-use crate::types::message::reserve::Refused;
-use crate::types::message::{ByeReason, Message};
+use crate::types::message::reserve::RefusedAuthors;
+use crate::types::message::{ByeReason, PeerMessage};
 use crate::types::network::Network;
 use crate::types::point::Point;
 use crate::types::tx::Tx;
@@ -86,7 +86,7 @@ pub(super) struct Blocks {
 fn load_chain(
     network: &Rc<Network>,
     verifier: &Verifier,
-    db: &dyn Reader,
+    db: &dyn DbView,
 ) -> Result<(Certificates, Chain, Vec<BlockBody>), &'static str> {
     let certificates = Certificates::open(network.clone(), verifier.clone(), db)?;
     let plans = Rc::new(Plans::new(network.clone(), Rc::new(Anchor::genesis(network))));
@@ -99,7 +99,7 @@ impl Blocks {
     pub(super) fn open(
         setup: &Setup,
         now: Now,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Result<(Blocks, Vec<BlockBody>), &'static str> {
         let network = &setup.network;
         let (certificates, mut chain, recent) = load_chain(network, &setup.verifier, db)?;
@@ -265,7 +265,7 @@ impl Blocks {
     /// Sends a new peer our tip, and announces the messages that wait for a block. A peer that may
     /// know them by number gets them when its own tip has shown that (`on_tip`).
     pub(super) fn greet(&mut self, ctx: &mut EventContext, peers: &Peers, peer: &Peer) {
-        ctx.out.send(peer.id, Message::Tip(self.own_tip(ctx.now)));
+        ctx.out.send(peer.id, PeerMessage::Tip(self.own_tip(ctx.now)));
         if peer.tip.is_some() || !peers.uses_compact_messages() {
             self.announce_mempool(ctx, peers, peer);
         }
@@ -286,12 +286,12 @@ impl Blocks {
         ctx: &mut EventContext,
         peers: &mut Peers,
         from: PeerId,
-        answer: &Message,
+        answer: &PeerMessage,
         bytes: u32,
     ) -> Result<(), ByeReason> {
         let Blocks { sync, chain, .. } = self;
         sync.on_peer_answered(ctx.now.mono, from);
-        if let Message::Intersect { request, point } = answer {
+        if let PeerMessage::Intersect { request, point } = answer {
             return match sync.on_intersect(ctx, from, *request, *point, chain) {
                 Some(reason) => Err(reason),
                 None => Ok(()),
@@ -299,11 +299,11 @@ impl Blocks {
         }
 
         let mut was_asked = false;
-        if let Message::Bodies { request, bodies } = answer {
+        if let PeerMessage::Bodies { request, bodies } = answer {
             was_asked = sync
                 .on_bodies(ctx, from, *request, bodies, peers, chain)
                 .map_err(|_| ByeReason::Invalid)?;
-        } else if let Message::Headers { request, headers } = answer {
+        } else if let PeerMessage::Headers { request, headers } = answer {
             was_asked = sync.on_headers(ctx, from, *request, headers, chain)?;
         }
 
@@ -335,7 +335,7 @@ impl Blocks {
     pub(super) fn review_future_blocks(&mut self, ctx: &EventContext, is_clock_right: bool) {
         self.chain.readmit_early(ctx.now.wall, &ctx.db);
         if is_clock_right {
-            self.chain.leave_early(ctx.now.wall, &ctx.db);
+            self.chain.roll_back_future_blocks(ctx.now.wall, &ctx.db);
         }
     }
 
@@ -351,9 +351,9 @@ impl Blocks {
     /// of others.
     pub(super) fn set_refused_writers(
         &mut self,
-        unforged: BTreeSet<Refused>,
-        declined: BTreeSet<Refused>,
-        db: &dyn Reader,
+        unforged: BTreeSet<RefusedAuthors>,
+        declined: BTreeSet<RefusedAuthors>,
+        db: &dyn DbView,
     ) {
         self.mempool.set_refused_writers(unforged);
         self.chain.set_declined_writers(declined, db);
@@ -377,7 +377,7 @@ impl Blocks {
         header: &SignedHeader,
         ids: &[TxId],
     ) {
-        let Some(peer) = peers.notes_mut(from) else { return };
+        let Some(peer) = peers.peer_mut_uncounted(from) else { return };
         if !peer.masternode {
             return;
         }
@@ -391,7 +391,7 @@ impl Blocks {
             return;
         }
 
-        peer.holds_block(point.hash);
+        peer.mark_has_block(point.hash);
 
         // Only new blocks are announced, so an older one is just noted as the peer's tip, for sync.
         // If we checked it here, a peer could make us compute the jurors of any round.
@@ -592,14 +592,18 @@ impl Blocks {
             .collect();
         let header = (*block.header).clone();
         let ids = block.message_ids.clone();
-        ctx.out.broadcast(recipients.clone(), Message::NewBlock { header, ids });
+        ctx.out.broadcast(recipients.clone(), PeerMessage::NewBlock { header, ids });
         let tip = self.own_tip(ctx.now);
-        ctx.out.broadcast(recipients, Message::Tip(tip));
+        ctx.out.broadcast(recipients, PeerMessage::Tip(tip));
     }
 
     /// Stores the announced blocks whose messages have all arrived, and moves towards the best
     /// chain. Returns what has changed.
-    pub(super) fn advance(&mut self, ctx: &mut EventContext, peers: &mut Peers) -> Option<Change> {
+    pub(super) fn advance(
+        &mut self,
+        ctx: &mut EventContext,
+        peers: &mut Peers,
+    ) -> Option<ChainChange> {
         self.retry_early_blocks(ctx, peers);
         for evidence in self.chain.take_equivocations() {
             self.keep_evidence(ctx, evidence);
@@ -670,7 +674,12 @@ impl Blocks {
 
     /// Updates the mempool after blocks have joined or left the best chain, and reports the change
     /// to the driver.
-    fn on_chain_changed(&mut self, ctx: &mut EventContext, peers: &mut Peers, change: &Change) {
+    fn on_chain_changed(
+        &mut self,
+        ctx: &mut EventContext,
+        peers: &mut Peers,
+        change: &ChainChange,
+    ) {
         for block in &change.undone {
             self.mempool.left(&block.body);
         }

@@ -8,21 +8,21 @@ use std::rc::Rc;
 use super::Node;
 use crate::contract::event::{Input, PeerId};
 use crate::contract::event_context::EventContext;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::message::compact::CompactMessage;
 
 impl Node {
     /// Replaces a compact message by the longer one for which it stands, if there is one.
     pub(super) fn expand(&self, input: Input) -> Input {
         let Input::Received { peer, message, bytes } = &input else { return input };
-        let Message::Compact(message) = &**message else { return input };
+        let PeerMessage::Compact(message) = &**message else { return input };
         let blocks = &self.replica.blocks;
 
         let expanded = match message {
             CompactMessage::Want(series, positions) => {
-                Message::Want(blocks.ids_of(series, positions))
+                PeerMessage::Want(blocks.ids_of(series, positions))
             }
-            CompactMessage::Votes(votes) => Message::Votes(blocks.unpack_votes(votes)),
+            CompactMessage::Votes(votes) => PeerMessage::Votes(blocks.unpack_votes(votes)),
             CompactMessage::Visit
             | CompactMessage::Have(..)
             | CompactMessage::WantChanges { .. }

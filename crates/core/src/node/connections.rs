@@ -15,7 +15,7 @@ use crate::coin::registry::inquiry::ipv4_of;
 use crate::contract::discovery::Discovery;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
-use crate::contract::tables::Reader;
+use crate::contract::tables::DbView;
 use crate::homes::presence::Presence;
 use crate::p2p::address_book::AddressBook;
 use crate::p2p::peers::{Peers, Target};
@@ -72,7 +72,7 @@ pub(super) struct Connections {
 }
 
 impl Connections {
-    pub(super) fn open(setup: &Setup, db: &dyn Reader) -> Connections {
+    pub(super) fn open(setup: &Setup, db: &dyn DbView) -> Connections {
         Connections {
             address_book: AddressBook::open(&setup.network, db),
             reachability: Reachability::new(setup.listen, setup.public.clone()),

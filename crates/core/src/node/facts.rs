@@ -80,7 +80,7 @@ impl Node {
     /// Whether too few voters answer for a seal, at the moment of a status.
     pub(crate) fn lacks_quorum(&self, status: &Status) -> bool {
         let now = self.replica.started_at.plus(status.uptime_ms);
-        !self.availability.reaches_quorum(&self.replica, now)
+        !self.availability.has_answering_quorum(&self.replica, now)
     }
 
     /// How many more seals must come before we can vote again, once we are up to date. A node that

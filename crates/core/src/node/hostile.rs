@@ -4,8 +4,8 @@
 use std::rc::Rc;
 
 use super::Node;
-use crate::contract::discovery::DialFailure;
-use crate::contract::event::{Fault, Input, Output, PeerId, Request, RequestId};
+use crate::contract::discovery::DialError;
+use crate::contract::event::{Blame, Input, Output, PeerId, Request, RequestId};
 use crate::contract::event_context::SIGNATURES_PER_EVENT_MAX;
 use crate::contract::tables;
 use crate::fixture::{self, ChainBuilder, Disk};
@@ -16,7 +16,7 @@ use crate::types::codec;
 use crate::types::hash::{BlockHash, Hash, TxId};
 use crate::types::key::Signature;
 use crate::types::message::compact::VotersTag;
-use crate::types::message::{ByeReason, Message, Tip};
+use crate::types::message::{ByeReason, PeerMessage, Tip};
 use crate::types::network::Network;
 use crate::types::point::{Point, SealRef};
 use crate::types::rng::Rng;
@@ -92,19 +92,19 @@ impl Fixture {
         assert!(checks <= SIGNATURES_PER_EVENT_MAX as u64, "{checks} signatures in one event");
 
         let mut dialled = Vec::new();
-        for effect in outputs {
-            match effect {
+        for output in outputs {
+            match output {
                 Output::Guard(record) => {
                     let admitted = self.disk.signed.admit(record);
                     self.disk.signed = admitted.expect("nothing is signed twice");
                 }
                 Output::Persist(batch) => self.disk.write(batch),
                 Output::Send { peers, message } => {
-                    if let Message::WantSeals { request, .. } = &*message {
+                    if let PeerMessage::WantSeals { request, .. } = &*message {
                         self.asked = Some((peers[0], *request));
                     }
                     let frame = message.to_frame();
-                    let back = Message::from_body(frame[0], &frame[5..]);
+                    let back = PeerMessage::from_body(frame[0], &frame[5..]);
                     assert_eq!(back, Ok(Some((*message).clone())), "what we send can be read");
                     self.remember_request(&message);
                 }
@@ -112,7 +112,7 @@ impl Fixture {
                 Output::Dial { endpoint } | Output::DialMember { endpoint } => {
                     dialled.push(endpoint)
                 }
-                Output::Stop(_) => panic!("no peer has our key: {effect:?}"),
+                Output::Stop(_) => panic!("no peer has our key: {output:?}"),
                 Output::Punch { .. }
                 | Output::OpenRelay { .. }
                 | Output::DialRelay { .. }
@@ -129,16 +129,16 @@ impl Fixture {
 
         for endpoint in dialled {
             if self.rng.one_in(2) {
-                self.handle(Input::DialFailed { endpoint, why: DialFailure::Refused });
+                self.handle(Input::DialFailed { endpoint, why: DialError::Refused });
             }
         }
     }
 
-    fn remember_request(&mut self, message: &Message) {
-        if let Message::WantBodies { request, .. }
-        | Message::Find { request, .. }
-        | Message::WantSeals { request, .. }
-        | Message::WantHeaders { request, .. } = message
+    fn remember_request(&mut self, message: &PeerMessage) {
+        if let PeerMessage::WantBodies { request, .. }
+        | PeerMessage::Find { request, .. }
+        | PeerMessage::WantSeals { request, .. }
+        | PeerMessage::WantHeaders { request, .. } = message
         {
             self.requests.push(*request);
         }
@@ -165,7 +165,7 @@ impl Fixture {
             // Answer most requests for seals. Random messages rarely get a seal through, because
             // unrequested seals end the connection.
             if self.peers.iter().any(|(id, ..)| *id == peer) && !self.rng.one_in(4) {
-                let message = Message::Seals { request, seals: self.seals() };
+                let message = PeerMessage::Seals { request, seals: self.seals() };
                 let bytes = u32::try_from(message.to_frame().len()).expect("short");
                 return self.handle(Input::Received { peer, message: Rc::new(message), bytes });
             }
@@ -177,7 +177,7 @@ impl Fixture {
             6 => {
                 if let Some((peer, ..)) = self.pick_peer() {
                     self.peers.retain(|(id, ..)| *id != peer);
-                    let faults = [Fault::None, Fault::Malformed, Fault::Stuck, Fault::Damaged];
+                    let faults = [Blame::None, Blame::Malformed, Blame::Stuck, Blame::Damaged];
                     let fault = faults[self.rng.index(faults.len())];
                     self.handle(Input::Disconnected { peer, fault });
                 }
@@ -231,7 +231,7 @@ impl Fixture {
         let key = fixture::key(1 + self.byte(10));
         let role = if self.rng.one_in(8) { !dialled } else { dialled };
         let hello = self.builder.hello(&key, channel, role);
-        let message = Rc::new(Message::Hello(hello));
+        let message = Rc::new(PeerMessage::Hello(hello));
         self.handle(Input::Received { peer, message, bytes: 150 });
     }
 
@@ -426,7 +426,7 @@ impl Fixture {
     }
 
     /// Draws a message of gossip or sync, which mixes real blocks and requests with extreme values.
-    fn random_peer_message(&mut self) -> Message {
+    fn random_peer_message(&mut self) -> PeerMessage {
         let request = self.requests[self.rng.index(self.requests.len())];
         let points = (0..=self.rng.below(3)).map(|_| self.point()).collect();
         let first = self.rng.index(self.blocks.len().max(1));
@@ -434,12 +434,12 @@ impl Fixture {
         let stretch: Vec<Block> = self.blocks.iter().skip(first).take(count).cloned().collect();
 
         match self.rng.below(25) {
-            0 => Message::Ping { nonce: 1 },
-            1 => Message::Pong { nonce: self.rng.below(3), clock: Timestamp(u64::MAX) },
-            2..=4 => Message::Tip(self.tip()),
-            5 => Message::Have(self.ids()),
-            6 => Message::Want(self.ids()),
-            7 => Message::Messages((0..self.rng.below(3)).map(|_| self.message()).collect()),
+            0 => PeerMessage::Ping { nonce: 1 },
+            1 => PeerMessage::Pong { nonce: self.rng.below(3), clock: Timestamp(u64::MAX) },
+            2..=4 => PeerMessage::Tip(self.tip()),
+            5 => PeerMessage::Have(self.ids()),
+            6 => PeerMessage::Want(self.ids()),
+            7 => PeerMessage::Messages((0..self.rng.below(3)).map(|_| self.message()).collect()),
             8..=12 => match self.block() {
                 Some(mut block) => {
                     let mut ids: Vec<TxId> = block.messages.iter().map(Tx::id).collect();
@@ -452,38 +452,40 @@ impl Fixture {
                         4 => block.header.header.messages_root = messages_root(&[]),
                         _ => {}
                     }
-                    Message::NewBlock { header: block.header, ids }
+                    PeerMessage::NewBlock { header: block.header, ids }
                 }
-                None => Message::Gone { request },
+                None => PeerMessage::Gone { request },
             },
-            13 => Message::WantBodies { request, points },
+            13 => PeerMessage::WantBodies { request, points },
             14 | 15 => {
                 let bodies: Vec<_> = stretch.into_iter().map(|block| block.messages).collect();
                 if bodies.is_empty() {
-                    return Message::Gone { request };
+                    return PeerMessage::Gone { request };
                 }
-                Message::Bodies { request, bodies }
+                PeerMessage::Bodies { request, bodies }
             }
-            16 => Message::Find { request, locator: points },
-            17 => Message::Intersect { request, point: self.point() },
-            18 if request.is_multiple_of(2) => Message::WantAncestors { request, of: self.point() },
-            18 => Message::WantHeaders { request, above: self.point() },
+            16 => PeerMessage::Find { request, locator: points },
+            17 => PeerMessage::Intersect { request, point: self.point() },
+            18 if request.is_multiple_of(2) => {
+                PeerMessage::WantAncestors { request, of: self.point() }
+            }
+            18 => PeerMessage::WantHeaders { request, above: self.point() },
             19 | 20 => {
                 let headers = stretch.into_iter().map(|block| block.header).collect();
-                Message::Headers { request, headers }
+                PeerMessage::Headers { request, headers }
             }
-            21 => Message::Seals { request, seals: self.seals() },
+            21 => PeerMessage::Seals { request, seals: self.seals() },
             22 => {
                 let after = [0, 1, u64::MAX][self.rng.index(3)];
-                Message::WantSeals { request, after }
+                PeerMessage::WantSeals { request, after }
             }
             23 => {
                 let (index, part) = (self.rng.below(3), [0, 1, u32::MAX][self.rng.index(3)]);
-                Message::WantState { request, index, part }
+                PeerMessage::WantState { request, index, part }
             }
             _ => match self.rng.below(2) {
-                0 => Message::Gone { request },
-                _ => Message::Bye(ByeReason::Stopping),
+                0 => PeerMessage::Gone { request },
+                _ => PeerMessage::Bye(ByeReason::Stopping),
             },
         }
     }

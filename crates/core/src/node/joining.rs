@@ -7,15 +7,15 @@ use std::collections::BTreeSet;
 
 use super::members::Members;
 use super::replica::Replica;
-use crate::contract::event::{InvitationOrder, PeerId};
+use crate::contract::event::{InvitationRequest, PeerId};
 use crate::contract::event_context::EventContext;
-use crate::contract::tables::Reader;
+use crate::contract::tables::DbView;
 use crate::friends::join_requests::JoinRequests;
 use crate::p2p::address_book::AddressBook;
 use crate::rules::refusal::Refusal;
 use crate::types::invitation::{JoinRequest, JoinVerdict, OpenInvitation, Revocation, Voucher};
 use crate::types::key::PublicKey;
-use crate::types::message::{Message, RECOVERIES_BYTES_MAX, REVOCATIONS_PER_MESSAGE_MAX};
+use crate::types::message::{PeerMessage, RECOVERIES_BYTES_MAX, REVOCATIONS_PER_MESSAGE_MAX};
 use crate::types::network::Listed;
 use progress::JoinReports;
 
@@ -29,7 +29,7 @@ pub(super) struct Joining {
 }
 
 impl Joining {
-    pub(super) fn open(db: &dyn Reader) -> Joining {
+    pub(super) fn open(db: &dyn DbView) -> Joining {
         Joining { join_requests: JoinRequests::open(db), join_reports: JoinReports::default() }
     }
 
@@ -88,9 +88,9 @@ impl Joining {
             replica.network.checkpoints.iter().filter(|listed| listed.voters.is_some());
         let recoveries: String = recoveries.map(Listed::to_toml).collect();
         if !definition.is_empty() && (1..=RECOVERIES_BYTES_MAX).contains(&recoveries.len()) {
-            ctx.out.send(to, Message::Recoveries(recoveries));
+            ctx.out.send(to, PeerMessage::Recoveries(recoveries));
         }
-        ctx.out.send(to, Message::Joined { verdict, definition });
+        ctx.out.send(to, PeerMessage::Joined { verdict, definition });
     }
 
     fn check_request(
@@ -118,22 +118,22 @@ impl Joining {
         ctx: &mut EventContext,
         replica: &Replica,
         members: &mut Members,
-        order: InvitationOrder,
+        order: InvitationRequest,
     ) -> Result<(), Refusal> {
         if !replica.is_membership_by_vote() || !replica.is_eligible_sender() {
             return Err(Refusal::Unregistered);
         }
         match order {
-            InvitationOrder::Remember(invitation) => {
+            InvitationRequest::Remember(invitation) => {
                 JoinRequests::remember_invitation(ctx, invitation, replica.sealed_time(ctx.now))
             }
-            InvitationOrder::Decline(invitation) => {
+            InvitationRequest::Decline(invitation) => {
                 self.withdraw_admission_vote(ctx, replica, members, &invitation)?;
                 self.join_requests.decline(&mut ctx.db, &invitation);
                 let members = replica.member_peers().map(|peer| peer.id);
                 self.send_decline(ctx, invitation, members.collect());
             }
-            InvitationOrder::Revoke(invitations) => {
+            InvitationRequest::Revoke(invitations) => {
                 return self.revoke(ctx, replica, members, &invitations);
             }
         }
@@ -254,6 +254,6 @@ fn forward_revocations(
 ) {
     if !revoked.is_empty() {
         let members = replica.peers.ready().filter(|peer| peer.masternode && Some(peer.id) != from);
-        ctx.out.broadcast(members.map(|peer| peer.id).collect(), Message::Revoked(revoked));
+        ctx.out.broadcast(members.map(|peer| peer.id).collect(), PeerMessage::Revoked(revoked));
     }
 }

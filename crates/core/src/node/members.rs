@@ -10,7 +10,7 @@ use super::connections::Connections;
 use super::replica::Replica;
 use super::signing::Signing;
 use super::storage::Storage;
-use crate::blocks::chain::Change;
+use crate::blocks::chain::ChainChange;
 use crate::coin::registry::inquiry::Inquiry;
 use crate::coin::registry::ledger::LedgerFollower;
 use crate::coin::registry::readers::RegistrySources;
@@ -18,7 +18,7 @@ use crate::contract::event::{IntendedRegistration, PeerId};
 use crate::contract::event_context::EventContext;
 use crate::contract::ledger_news::LedgerNews;
 use crate::contract::note::Note;
-use crate::contract::tables::Reader;
+use crate::contract::tables::DbView;
 use crate::membership::ballot::BallotKeeper;
 use crate::membership::versions::MemberVersions;
 use crate::records::index::RecordIndex;
@@ -45,7 +45,7 @@ pub(super) struct Members {
 }
 
 impl Members {
-    pub(super) fn open(replica: &Replica, recent: &[BlockBody], db: &dyn Reader) -> Members {
+    pub(super) fn open(replica: &Replica, recent: &[BlockBody], db: &dyn DbView) -> Members {
         Members {
             ledger: LedgerFollower::new(replica.network.clone()),
             registry: RegistryTracker::new(replica),
@@ -176,7 +176,7 @@ impl Members {
     }
 
     /// Reads the members' versions from the heartbeats in blocks that have joined the chain.
-    pub(super) fn note_versions(&mut self, now: Monotonic, change: &Change) {
+    pub(super) fn note_versions(&mut self, now: Monotonic, change: &ChainChange) {
         for block in &change.applied {
             self.versions.on_block_applied(now, &block.body.messages);
         }

@@ -17,7 +17,7 @@ use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::tables::ReadStats;
 use crate::fetch::serve::queue::{COST_UNIT, Group, Work};
-use crate::types::message::{ByeReason, Message};
+use crate::types::message::{ByeReason, PeerMessage};
 
 /// At this price, the strangers that have dialled in get 150 signatures checked per second.
 const SIGNATURE_COST: u64 = 2 * COST_UNIT;
@@ -37,7 +37,7 @@ impl Node {
         &mut self,
         ctx: &mut EventContext,
         from: PeerId,
-        message: &Message,
+        message: &PeerMessage,
         bytes: u32,
     ) {
         if self.do_urgent_work(ctx, from, message, bytes) {
@@ -65,7 +65,7 @@ impl Node {
         }
         let next = self.work.next(ctx.now.mono, |work| matches!(work, Work::Frame(_)));
         let Some((from, Work::Frame(encoded))) = next else { return };
-        if let Some(message) = Message::from_frame(&encoded)
+        if let Some(message) = PeerMessage::from_frame(&encoded)
             && let Ok(bytes) = u32::try_from(encoded.len())
         {
             self.handle_and_charge(ctx, from, &message, bytes);
@@ -81,7 +81,7 @@ impl Node {
         ctx.db.take_reads();
         self.serve(ctx, to, &request);
         let mut cost = answer_cost(ctx.db.take_reads(), meter.cost(ctx));
-        if matches!(*request, Message::Join(_) | Message::Cold(_)) {
+        if matches!(*request, PeerMessage::Join(_) | PeerMessage::Cold(_)) {
             cost += MEMBERSHIP_REQUEST_COST;
         }
         self.work.charge(to, ctx.now.mono, cost);
@@ -101,7 +101,7 @@ impl Node {
         &mut self,
         ctx: &mut EventContext,
         from: PeerId,
-        message: &Message,
+        message: &PeerMessage,
         bytes: u32,
     ) -> bool {
         let meter = Meter::start(ctx);
@@ -111,7 +111,10 @@ impl Node {
 
         let is_about_connection = matches!(
             message,
-            Message::Hello(_) | Message::Ping { .. } | Message::Pong { .. } | Message::Bye(_)
+            PeerMessage::Hello(_)
+                | PeerMessage::Ping { .. }
+                | PeerMessage::Pong { .. }
+                | PeerMessage::Bye(_)
         );
         if is_about_connection {
             self.route_message(ctx, from, message, bytes);
@@ -131,7 +134,7 @@ impl Node {
         &mut self,
         ctx: &mut EventContext,
         from: PeerId,
-        message: &Message,
+        message: &PeerMessage,
         bytes: u32,
     ) {
         let Some(peer) = self.replica.peers.get(from) else { return };
@@ -161,18 +164,18 @@ impl Meter {
 }
 
 /// Whether this is a request that anybody may make, and that `Node::serve` answers.
-pub(super) fn is_public_request(message: &Message) -> bool {
+pub(super) fn is_public_request(message: &PeerMessage) -> bool {
     matches!(
         message,
-        Message::Want(_)
-            | Message::Find { .. }
-            | Message::WantHeaders { .. }
-            | Message::WantBodies { .. }
-            | Message::WantSeals { .. }
-            | Message::WantState { .. }
-            | Message::WantPast { .. }
-            | Message::Cold(_)
-            | Message::Join(_)
+        PeerMessage::Want(_)
+            | PeerMessage::Find { .. }
+            | PeerMessage::WantHeaders { .. }
+            | PeerMessage::WantBodies { .. }
+            | PeerMessage::WantSeals { .. }
+            | PeerMessage::WantState { .. }
+            | PeerMessage::WantPast { .. }
+            | PeerMessage::Cold(_)
+            | PeerMessage::Join(_)
     )
 }
 

@@ -9,15 +9,15 @@ use crate::coin::registry::ledger::LedgerFollower;
 use crate::contract::event::{IdempotencyKey, PeerId, RestoreProgress};
 use crate::contract::pruned;
 use crate::contract::status::PoolEntry;
-use crate::contract::tables::{self, Reader};
+use crate::contract::tables::{self, DbView};
 use crate::finality::halt::HaltRecord;
 use crate::friends::admission::AdmissionProgress;
-use crate::friends::join_requests::Invited;
+use crate::friends::join_requests::StoredJoinRequest;
 use crate::homes::delegation::Delegation;
 use crate::homes::outages::History;
 use crate::homes::presence::Presence;
 use crate::homes::watchers::Watchers;
-use crate::p2p::peers::{MemberAddresses, Peer};
+use crate::p2p::peers::{MemberIps, Peer};
 use crate::records::index::RecordIndex;
 use crate::records::proofs;
 use crate::rules::decisions::{self, Ballots};
@@ -33,7 +33,7 @@ use crate::types::hash::TxId;
 use crate::types::host_port::HostPort;
 use crate::types::invitation::{INVITATION_MS, OpenInvitation, Voucher};
 use crate::types::key::PublicKey;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::name::title;
 use crate::types::network::{Listed, Parameter};
 use crate::types::point::SealRef;
@@ -116,7 +116,7 @@ impl Node {
 
     /// Proves that the block at `height` holds a message. `None` if it does not, or if no seal
     /// covers the block yet.
-    pub fn prove(&self, db: &dyn Reader, height: Height, id: &TxId) -> Option<Proof> {
+    pub fn prove(&self, db: &dyn DbView, height: Height, id: &TxId) -> Option<Proof> {
         proofs::prove(
             db,
             &self.replica.network,
@@ -127,7 +127,7 @@ impl Node {
 
     /// Like [`Node::prove`], but uses the first seal above the block if its voters vouch for a
     /// time.
-    pub fn prove_with_time(&self, db: &dyn Reader, height: Height, id: &TxId) -> Option<Proof> {
+    pub fn prove_with_time(&self, db: &dyn DbView, height: Height, id: &TxId) -> Option<Proof> {
         let adopted_index = self.replica.chain().seals().adopted().index;
         if let Some(seal) = proofs::first_seal_covering(db, height, adopted_index)
             && seal.vouched_time().is_some()
@@ -154,13 +154,13 @@ impl Node {
     }
 
     /// Whether the write that was given this number is final.
-    pub fn is_sealed_record(&self, db: &dyn Reader, number: u64) -> bool {
+    pub fn is_sealed_record(&self, db: &dyn DbView, number: u64) -> bool {
         self.records.is_number_final(&self.replica, db, number)
             && !self.records.own_records().is_displaced(number)
     }
 
     /// Whether the write that was given this number has expired, and will never be sealed.
-    pub fn is_expired_record(&self, db: &dyn Reader, number: u64) -> bool {
+    pub fn is_expired_record(&self, db: &dyn DbView, number: u64) -> bool {
         let own = self.records.own_records();
         own.is_expiring(number)
             && own.is_displaced(number)
@@ -246,7 +246,7 @@ impl Node {
         round: Round,
         seen_since: Round,
         settings: &[(Parameter, u32)],
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Option<Listed> {
         self.replica.chain().listing(round, seen_since, settings, db)
     }
@@ -257,7 +257,7 @@ impl Node {
     ///
     /// If a block beside our chain has a prepare quorum for a quick seal, the checkpoint seals that
     /// one, since a client may have been told that it is final (§24).
-    pub fn listing_without(&self, gone: &[Address], now: Now, db: &dyn Reader) -> Option<Listed> {
+    pub fn listing_without(&self, gone: &[Address], now: Now, db: &dyn DbView) -> Option<Listed> {
         let chain = self.replica.chain();
         let prepared = self.signing.consensus().prepared_checkpoint().filter(|checkpoint| {
             let point = checkpoint.point();
@@ -309,8 +309,8 @@ impl Node {
     }
 
     /// The IP addresses of the members.
-    pub fn member_addresses(&self) -> &MemberAddresses {
-        self.replica.peers.member_addresses()
+    pub fn member_ips(&self) -> &MemberIps {
+        self.replica.peers.member_ips()
     }
 
     /// The hosts at which this node can be reached, as far as it knows.
@@ -354,12 +354,12 @@ impl Node {
 
     /// The message that the driver sends to all peers before a clean stop, so that nobody takes the
     /// stop for a failure. `None` if we are not a member.
-    pub fn farewell(&self, now: Now) -> Option<Message> {
+    pub fn farewell(&self, now: Now) -> Option<PeerMessage> {
         if !self.replica.is_masternode() {
             return None;
         }
         let sign = self.availability.presence().farewell(now, self.replica.identity());
-        Some(Message::Watch(Box::new(WatchMessage::LifeSign(sign))))
+        Some(PeerMessage::Watch(Box::new(WatchMessage::LifeSign(sign))))
     }
 
     /// The history of outages of each of these members. A node that was never a member knows none.
@@ -426,12 +426,12 @@ impl Node {
     }
 
     /// Our own invitations that can still be used, or whose requests are open.
-    pub fn open_invitations(&self, db: &dyn Reader, now: Now) -> Vec<OpenInvitation> {
+    pub fn open_invitations(&self, db: &dyn DbView, now: Now) -> Vec<OpenInvitation> {
         self.joining.join_requests().open_invitations(&self.replica.key.public(), db, now.wall)
     }
 
     /// The open requests to join.
-    pub fn join_requests(&self) -> impl Iterator<Item = &Invited> {
+    pub fn join_requests(&self) -> impl Iterator<Item = &StoredJoinRequest> {
         self.joining.join_requests().list()
     }
 

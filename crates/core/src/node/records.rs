@@ -7,10 +7,10 @@ mod quota;
 use super::replica::Replica;
 use super::signing::Signing;
 use super::storage::Storage;
-use crate::blocks::chain::Change;
-use crate::contract::event::{IdempotencyKey, PeerId, RequestId, WriteOrder, WriteRefusal};
+use crate::blocks::chain::ChainChange;
+use crate::contract::event::{IdempotencyKey, PeerId, RequestId, WriteRefusal, WriteRequest};
 use crate::contract::event_context::{EventContext, SignatureConsumer};
-use crate::contract::tables::{self, Reader, Table};
+use crate::contract::tables::{self, DbView, Table};
 use crate::fetch::fresh::{self, FreshReads};
 use crate::fetch::parts::SnapshotPartRequests;
 use crate::records::own_records::{self, OwnRecords};
@@ -19,7 +19,7 @@ use crate::rules::beats::Beats;
 use crate::rules::written::record_number;
 use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};
 use crate::types::key::PublicKey;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::message::past::OldBlock;
 use crate::types::message::space::{SnapshotPart, SpaceMessage};
 use crate::types::sign::{ProtectionState, VoteRecord};
@@ -50,7 +50,7 @@ impl Records {
     pub(super) fn open(
         replica: &Replica,
         last_vote: Option<VoteRecord>,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Records {
         let index_at_start = replica.blocks.certificates().last().index;
         let is_empty = db.last(Table::Headers).is_none();
@@ -90,7 +90,7 @@ impl Records {
     }
 
     /// Whether a final block has a record of ours with this number.
-    pub(super) fn is_number_final(&self, replica: &Replica, db: &dyn Reader, number: u64) -> bool {
+    pub(super) fn is_number_final(&self, replica: &Replica, db: &dyn DbView, number: u64) -> bool {
         number <= self.last_own_record_number(replica)
             && own_records::height_of(db, number)
                 .is_some_and(|height| height <= replica.sealed_height())
@@ -153,7 +153,7 @@ impl Records {
             let record = self.own_records.record(number);
             let key = self.own_records.idempotency_key(number);
             let order =
-                WriteOrder { topic: record.topic, content: record.content, number: None, key };
+                WriteRequest { topic: record.topic, content: record.content, number: None, key };
             self.recover_retried_write(ctx, replica, &order);
         }
     }
@@ -171,7 +171,7 @@ impl Records {
         replica: &Replica,
         storage: &Storage,
         signing: &Signing,
-        orders: Vec<WriteOrder>,
+        orders: Vec<WriteRequest>,
     ) -> Result<Vec<u64>, WriteRefusal> {
         // Recover the writes of a retried list from the chain. Once one write turns out to be new,
         // so are those after it.
@@ -232,7 +232,7 @@ impl Records {
     }
 
     /// Whether the write that was given this number may still end up with another one.
-    fn may_number_change(&self, replica: &Replica, db: &dyn Reader, number: u64) -> bool {
+    fn may_number_change(&self, replica: &Replica, db: &dyn DbView, number: u64) -> bool {
         !self.is_number_final(replica, db, number) || self.own_records.is_displaced(number)
     }
 
@@ -241,7 +241,7 @@ impl Records {
         &mut self,
         ctx: &mut EventContext,
         replica: &Replica,
-        order: &WriteOrder,
+        order: &WriteRequest,
     ) {
         let Some(key) = order.key else { return };
         let marked =
@@ -326,7 +326,7 @@ impl Records {
         ctx: &mut EventContext,
         replica: &Replica,
         storage: &Storage,
-        change: &Change,
+        change: &ChainChange,
     ) {
         let own = replica.key.public();
         for block in &change.applied {
@@ -490,7 +490,7 @@ impl Records {
                 if let Some(index) = fresh::committed_index(signing.sign_state()) {
                     // A sign state that was lost and made anew may lack an old commit.
                     let index = index.max(replica.blocks.certificates().last().index);
-                    ctx.out.send(from, Message::Space(SpaceMessage::Index { request, index }));
+                    ctx.out.send(from, PeerMessage::Space(SpaceMessage::Index { request, index }));
                 }
             }
             SpaceMessage::Index { request, index } => self.reads.on_answer(member, request, index),

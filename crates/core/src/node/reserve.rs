@@ -25,12 +25,12 @@ use crate::contract::event_context::EventContext;
 use crate::records::index::RecordIndex;
 use crate::records::stored_bytes::StoredBytes;
 use crate::report::facts::{SpaceFacts, Writers};
-use crate::rules::quorum::is_two_thirds;
+use crate::rules::quorum::exceeds_two_thirds;
 use crate::types::clock::Monotonic;
 use crate::types::key::PublicKey;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::message::relay::FULL_MESH_MEMBERS_MAX;
-use crate::types::message::reserve::Refused;
+use crate::types::message::reserve::RefusedAuthors;
 
 /// Tracks whose records this node and its peers refuse for lack of disk space.
 #[derive(Default)]
@@ -39,13 +39,13 @@ pub(super) struct Reserve {
     /// How much each member has stored. It is counted only while the reserve is in use.
     stored_bytes: Option<StoredBytes>,
     /// What each connected member has said that it refuses. Invariant: no value is
-    /// `Refused::Nobody`.
-    refusals_received: BTreeMap<PeerId, Refused>,
+    /// `RefusedAuthors::Nobody`.
+    refusals_received: BTreeMap<PeerId, RefusedAuthors>,
     /// What we have told each connected member that we refuse. Invariant: no value is
-    /// `Refused::Nobody`.
-    refusals_sent: BTreeMap<PeerId, Refused>,
+    /// `RefusedAuthors::Nobody`.
+    refusals_sent: BTreeMap<PeerId, RefusedAuthors>,
     /// The refusals that leave too few voters for a seal, each with the time at which that began.
-    quorum_blocking_since: BTreeMap<Refused, Monotonic>,
+    quorum_blocking_since: BTreeMap<RefusedAuthors, Monotonic>,
     /// Whether no disk was nearly full at the last event, so that nothing is left to take back.
     was_idle: bool,
 }
@@ -60,12 +60,12 @@ impl Reserve {
     }
 
     /// Whose records this node refuses because its own disk is nearly full.
-    fn locally_refused_writers(&self) -> Refused {
+    fn locally_refused_writers(&self) -> RefusedAuthors {
         let largest = self.stored_bytes.as_ref().and_then(StoredBytes::largest_writer);
         match self.disk_level {
-            DiskReserve::Untouched => Refused::Nobody,
-            DiskReserve::InUse => largest.map_or(Refused::Nobody, Refused::Member),
-            DiskReserve::HalfUsed => Refused::Everybody,
+            DiskReserve::Untouched => RefusedAuthors::Nobody,
+            DiskReserve::InUse => largest.map_or(RefusedAuthors::Nobody, RefusedAuthors::Member),
+            DiskReserve::HalfUsed => RefusedAuthors::Everybody,
         }
     }
 
@@ -74,7 +74,7 @@ impl Reserve {
         let own = self.locally_refused_writers();
         let binding = &self.quorum_blocking_since;
         let voters = self.refused_writers_by_voter(replica).into_iter();
-        let short = voters.filter(|(_, refused)| *refused != Refused::Nobody);
+        let short = voters.filter(|(_, refused)| *refused != RefusedAuthors::Nobody);
         SpaceFacts {
             is_in_reserve: self.disk_level != DiskReserve::Untouched,
             refused_here: describe_writers(replica, &own),
@@ -97,9 +97,9 @@ impl Reserve {
     }
 
     /// Notes whose records a peer says that it refuses.
-    pub(super) fn on_peer_refused_writers(&mut self, from: PeerId, refused: Refused) {
+    pub(super) fn on_peer_refused_writers(&mut self, from: PeerId, refused: RefusedAuthors) {
         match refused {
-            Refused::Nobody => self.refusals_received.remove(&from),
+            RefusedAuthors::Nobody => self.refusals_received.remove(&from),
             _ => self.refusals_received.insert(from, refused),
         };
     }
@@ -121,7 +121,7 @@ impl Reserve {
             self.refusals_received
                 .values()
                 .chain(self.refusals_sent.values())
-                .all(|refused| *refused != Refused::Nobody)
+                .all(|refused| *refused != RefusedAuthors::Nobody)
         );
 
         let height = replica.sealed_height();
@@ -155,8 +155,11 @@ impl Reserve {
 
         // Stage 1: our blocks leave out what we refuse, and what could not be sealed anyway.
         let blocking = &self.quorum_blocking_since;
-        let unforged =
-            blocking.keys().copied().chain([own]).filter(|refused| *refused != Refused::Nobody);
+        let unforged = blocking
+            .keys()
+            .copied()
+            .chain([own])
+            .filter(|refused| *refused != RefusedAuthors::Nobody);
 
         // Stage 2: a slot later, we also decline others' blocks with records that cannot be sealed.
         // That may put voters on different chains, so it needs rules 2, under which a voting that
@@ -177,10 +180,10 @@ impl Reserve {
         &mut self,
         ctx: &mut EventContext,
         replica: &Replica,
-        own: Refused,
+        own: RefusedAuthors,
     ) {
         let told = &mut self.refusals_sent;
-        if own == Refused::Nobody && told.is_empty() {
+        if own == RefusedAuthors::Nobody && told.is_empty() {
             return;
         }
 
@@ -188,12 +191,12 @@ impl Reserve {
         let peers: Vec<PeerId> =
             members.filter(|peer| told.get(peer).copied().unwrap_or_default() != own).collect();
         told.extend(peers.iter().map(|peer| (*peer, own)));
-        told.retain(|_, refused| *refused != Refused::Nobody);
-        ctx.out.broadcast(peers, Message::Reserve(own));
+        told.retain(|_, refused| *refused != RefusedAuthors::Nobody);
+        ctx.out.broadcast(peers, PeerMessage::Reserve(own));
     }
 
     /// Whose records each voter refuses, among this node and its peers.
-    fn refused_writers_by_voter(&self, replica: &Replica) -> BTreeMap<PublicKey, Refused> {
+    fn refused_writers_by_voter(&self, replica: &Replica) -> BTreeMap<PublicKey, RefusedAuthors> {
         let peers = replica.peers.ready().filter_map(|peer| {
             let refused = self.refusals_received.get(&peer.id).copied().unwrap_or_default();
             Some((peer.key?, refused))
@@ -204,8 +207,12 @@ impl Reserve {
     }
 
     /// The refusals that leave too few voters for a seal.
-    fn quorum_blocking_refusals(&self, replica: &Replica, own: Refused) -> BTreeSet<Refused> {
-        if own == Refused::Nobody && self.refusals_received.is_empty() {
+    fn quorum_blocking_refusals(
+        &self,
+        replica: &Replica,
+        own: RefusedAuthors,
+    ) -> BTreeSet<RefusedAuthors> {
+        if own == RefusedAuthors::Nobody && self.refusals_received.is_empty() {
             return BTreeSet::new();
         }
 
@@ -222,12 +229,12 @@ impl Reserve {
         };
 
         let mut blocking = BTreeSet::new();
-        for refused in refusals.values().filter(|refused| **refused != Refused::Nobody) {
+        for refused in refusals.values().filter(|refused| **refused != RefusedAuthors::Nobody) {
             let willing = refusals
                 .iter()
-                .filter(|(_, other)| *other != refused && **other != Refused::Everybody);
+                .filter(|(_, other)| *other != refused && **other != RefusedAuthors::Everybody);
             let willing_weight = willing.map(|(key, _)| weight(key)).sum();
-            if !is_two_thirds(willing_weight, total) {
+            if !exceeds_two_thirds(willing_weight, total) {
                 blocking.insert(*refused);
             }
         }
@@ -236,10 +243,10 @@ impl Reserve {
 }
 
 /// The refused writers as people read them. `None` if nobody is refused.
-fn describe_writers(replica: &Replica, refused: &Refused) -> Option<Writers> {
+fn describe_writers(replica: &Replica, refused: &RefusedAuthors) -> Option<Writers> {
     match refused {
-        Refused::Nobody => None,
-        Refused::Member(key) => Some(Writers::Member(replica.display_name(key))),
-        Refused::Everybody => Some(Writers::All),
+        RefusedAuthors::Nobody => None,
+        RefusedAuthors::Member(key) => Some(Writers::Member(replica.display_name(key))),
+        RefusedAuthors::Everybody => Some(Writers::All),
     }
 }

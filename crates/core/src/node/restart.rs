@@ -16,8 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Node;
 use super::replica::Replica;
-use crate::contract::tables::Reader;
-use crate::rules::quorum::is_two_thirds;
+use crate::contract::tables::DbView;
+use crate::rules::quorum::exceeds_two_thirds;
 use crate::types::address::Address;
 use crate::types::checkpoint::{Checkpoint, Voter};
 use crate::types::clock::{Now, Round, Timestamp};
@@ -99,18 +99,18 @@ impl Node {
 
 /// How far a node is from a standstill.
 #[derive(Debug, Clone, Copy)]
-pub struct Sealing {
+pub struct SealingState {
     pub newest: Checkpoint,
     /// When seals will have stalled, if no other one comes.
     pub stalls_at: Timestamp,
 }
 
-impl Sealing {
+impl SealingState {
     /// Where this node stands.
-    pub fn of(node: &Node) -> Sealing {
+    pub fn of(node: &Node) -> SealingState {
         let seals = node.replica.chain().seals();
         let newest = *seals.certified();
-        Sealing {
+        SealingState {
             newest,
             stalls_at: seals.sealable_at(Round(newest.round.0 + UNSEALED_ROUNDS_MIN)),
         }
@@ -169,7 +169,7 @@ impl<'a> Standstill<'a> {
     }
 
     /// The members that would vote, and that a restart leaves out.
-    pub fn left_out_by(&self, restart: &Restart, db: &dyn Reader) -> Vec<Voter> {
+    pub fn left_out_by(&self, restart: &Restart, db: &dyn DbView) -> Vec<Voter> {
         let Some(mut ours) = self.draft_at(restart.checkpoint.point(), db) else {
             return Vec::new();
         };
@@ -180,7 +180,7 @@ impl<'a> Standstill<'a> {
 
     /// An unsigned restart whose voters are all members that would vote. It seals the last finished
     /// round that has blocks, so that all rounds up to it earn their shares.
-    fn draft(&self, db: &dyn Reader) -> Result<Restart, RestartRefusal> {
+    fn draft(&self, db: &dyn DbView) -> Result<Restart, RestartRefusal> {
         let point = self.block_to_seal(db).ok_or(RestartRefusal::NoBlock)?;
         let restart = self.draft_at(point, db).ok_or(RestartRefusal::NoBlock)?;
         self.check_followers(&restart.voters)?;
@@ -189,7 +189,7 @@ impl<'a> Standstill<'a> {
 
     /// The block that a draft seals. A prepared block beside our chain comes first. Otherwise it is
     /// our last block of a finished round.
-    fn block_to_seal(&self, db: &dyn Reader) -> Option<Point> {
+    fn block_to_seal(&self, db: &dyn DbView) -> Option<Point> {
         let replica = &self.node.replica;
         let chain = replica.chain();
         if let Some(prepared) = self.prepared_block(db)
@@ -203,7 +203,7 @@ impl<'a> Standstill<'a> {
     }
 
     /// Checks that a restart fits our chain, and that its voters would seal.
-    fn check(&self, restart: &Restart, db: &dyn Reader) -> Result<(), RestartRefusal> {
+    fn check(&self, restart: &Restart, db: &dyn DbView) -> Result<(), RestartRefusal> {
         let chain = self.node.replica.chain();
         let point = restart.checkpoint.point();
         let voters = keys_of(&restart.voters);
@@ -220,7 +220,7 @@ impl<'a> Standstill<'a> {
     }
 
     /// Whether the chain that ends at `point` has the prepared block. True if there is none.
-    fn includes_prepared_block(&self, point: Point, db: &dyn Reader) -> bool {
+    fn includes_prepared_block(&self, point: Point, db: &dyn DbView) -> bool {
         let Some(prepared) = self.prepared_block(db) else { return true };
         let chain = self.node.replica.chain();
         let are_both_main = chain.is_main(&prepared, db) && chain.is_main(&point, db);
@@ -231,7 +231,7 @@ impl<'a> Standstill<'a> {
     pub fn examine(
         &self,
         given: Option<&Restart>,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Result<Restart, RestartRefusal> {
         let restart = match given {
             Some(restart) => restart.clone(),
@@ -249,19 +249,19 @@ impl<'a> Standstill<'a> {
     fn check_before_signing(
         &self,
         restart: &Restart,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Result<(), RestartRefusal> {
         self.check(restart, db)?;
         let ours = self.draft_at(restart.checkpoint.point(), db).ok_or(RestartRefusal::Outdated)?;
         let voters = keys_of(&restart.voters);
-        let (kept, all) = weigh(&ours.voters, |key| voters.contains(key));
-        if !is_two_thirds(kept, all) {
+        let (kept, all) = tally_weight(&ours.voters, |key| voters.contains(key));
+        if !exceeds_two_thirds(kept, all) {
             return Err(RestartRefusal::LeavesOut { kept, all });
         }
         Ok(())
     }
 
-    fn draft_at(&self, point: Point, db: &dyn Reader) -> Option<Restart> {
+    fn draft_at(&self, point: Point, db: &dyn DbView) -> Option<Restart> {
         let node = self.node;
         let listed = node.replica.chain().checkpoint_with_new_voters(
             point,
@@ -289,11 +289,12 @@ impl<'a> Standstill<'a> {
             return Err(RestartRefusal::UndoesSeals(seals));
         }
 
-        let (voting, all) = weigh(&replica.sealed_state().voters, |key| self.would_vote(key));
-        if is_two_thirds(voting, all) {
+        let (voting, all) =
+            tally_weight(&replica.sealed_state().voters, |key| self.would_vote(key));
+        if exceeds_two_thirds(voting, all) {
             return Err(RestartRefusal::VotersPresent);
         }
-        if is_two_thirds(all - voting, all) {
+        if exceeds_two_thirds(all - voting, all) {
             return Err(RestartRefusal::MayBeCutOff);
         }
         Ok(())
@@ -303,8 +304,8 @@ impl<'a> Standstill<'a> {
     fn check_followers(&self, voters: &[Voter]) -> Result<(), RestartRefusal> {
         let ours = TrustSummary::of(self.node.network());
         let (ready, all) =
-            weigh(voters, |key| self.would_vote(key) && self.would_follow(key, &ours));
-        if !is_two_thirds(ready, all) {
+            tally_weight(voters, |key| self.would_vote(key) && self.would_follow(key, &ours));
+        if !exceeds_two_thirds(ready, all) {
             return Err(RestartRefusal::TooFewFollow { ready, all });
         }
         Ok(())
@@ -355,7 +356,7 @@ impl<'a> Standstill<'a> {
     }
 
     /// The block on which the voters were about to agree, if we have it.
-    fn prepared_block(&self, db: &dyn Reader) -> Option<Point> {
+    fn prepared_block(&self, db: &dyn DbView) -> Option<Point> {
         let point = self.node.signing.consensus().prepared_checkpoint()?.point();
         let has_block = self.node.replica.chain().round_of_full(&point, db).is_some();
         has_block.then_some(point)
@@ -371,7 +372,7 @@ fn keys_of(voters: &[Voter]) -> BTreeSet<PublicKey> {
 }
 
 /// The weight of the voters that pass `counts`, and that of all.
-fn weigh(voters: &[Voter], counts: impl Fn(&PublicKey) -> bool) -> (u64, u64) {
+fn tally_weight(voters: &[Voter], counts: impl Fn(&PublicKey) -> bool) -> (u64, u64) {
     let mut counted = 0;
     let mut all = 0;
     for voter in voters {

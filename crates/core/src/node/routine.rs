@@ -7,7 +7,7 @@
 use super::Node;
 use crate::contract::event::Input;
 use crate::types::clock::{Monotonic, Now};
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::message::compact::CompactMessage;
 use crate::types::message::inquiry::InquiryMessage;
 use crate::types::watch::WatchMessage;
@@ -16,25 +16,25 @@ impl Node {
     pub(super) fn is_routine(&self, input: &Input) -> bool {
         let Input::Received { message, .. } = input else { return false };
         match &**message {
-            Message::Ping { .. }
-            | Message::Pong { .. }
-            | Message::Have(_)
-            | Message::Want(_)
-            | Message::Compact(CompactMessage::Have(..))
-            | Message::Inquiry(InquiryMessage::Ask(_))
-            | Message::Preferences(_)
-            | Message::LineVerdicts(_)
-            | Message::BoardName(_)
-            | Message::StartingOver => true,
-            Message::Watch(message) => match &**message {
+            PeerMessage::Ping { .. }
+            | PeerMessage::Pong { .. }
+            | PeerMessage::Have(_)
+            | PeerMessage::Want(_)
+            | PeerMessage::Compact(CompactMessage::Have(..))
+            | PeerMessage::Inquiry(InquiryMessage::Ask(_))
+            | PeerMessage::Preferences(_)
+            | PeerMessage::LineVerdicts(_)
+            | PeerMessage::BoardName(_)
+            | PeerMessage::StartingOver => true,
+            PeerMessage::Watch(message) => match &**message {
                 WatchMessage::Search { .. } | WatchMessage::Entrust(_) => true,
                 WatchMessage::LifeSign(sign) => self.availability.presence().is_repetition(sign),
                 WatchMessage::Told(_) => false,
             },
-            Message::NewBlock { header, .. } => self.replica.blocks.is_offer_for_later(header),
-            Message::Space(message) => message.is_fresh_read(),
+            PeerMessage::NewBlock { header, .. } => self.replica.blocks.is_offer_for_later(header),
+            PeerMessage::Space(message) => message.is_fresh_read(),
             // A vote of our own key concerns double-sign protection, too.
-            Message::Vote(_) | Message::Proposal(_) => {
+            PeerMessage::Vote(_) | PeerMessage::Proposal(_) => {
                 message.votes().iter().all(|vote| vote.voter != self.replica.key.public())
             }
             _ => false,

@@ -7,10 +7,10 @@ use super::metering::is_public_request;
 use crate::blocks::relay::ANNOUNCEMENT_REQUEST;
 use crate::contract::event::{Answer, Input, PeerId, Request, RequestId};
 use crate::contract::event_context::EventContext;
-use crate::contract::tables::Reader;
+use crate::contract::tables::DbView;
 use crate::fetch::serve;
 use crate::types::contact::Contact;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::message::compact::CompactMessage;
 use crate::types::message::past::PastQuestion;
 use crate::types::message::space::SpaceMessage;
@@ -58,15 +58,19 @@ impl Node {
                 let contact = text.and_then(|text| Contact::parse_own(&text).ok());
                 self.availability.set_contact(ctx, &self.replica, contact);
             }
-            Input::OwnerWishes(wishes) => self.availability.set_wishes(ctx, &self.replica, wishes),
+            Input::OwnerWishes(alert_settings) => {
+                self.availability.set_alert_settings(ctx, &self.replica, alert_settings)
+            }
             Input::DialWatchers => self.availability.dial_watchers(ctx.now.mono),
         }
     }
 
     /// Charges a peer for a frame, and passes the frame on if the peer could pay for it.
-    fn receive(&mut self, ctx: &mut EventContext, peer: PeerId, message: &Message, bytes: u32) {
+    fn receive(&mut self, ctx: &mut EventContext, peer: PeerId, message: &PeerMessage, bytes: u32) {
         let peers = &mut self.replica.peers;
-        if matches!(message, Message::Compact(CompactMessage::Visit)) && peers.accept_visit(peer) {
+        if matches!(message, PeerMessage::Compact(CompactMessage::Visit))
+            && peers.accept_visit(peer)
+        {
             return;
         }
         if peers.spend(ctx, peer, message, bytes) {
@@ -131,134 +135,149 @@ impl Node {
         &mut self,
         ctx: &mut EventContext,
         from: PeerId,
-        message: &Message,
+        message: &PeerMessage,
         bytes: u32,
     ) {
         let Node { replica, storage, signing, connections, availability, records, members, .. } =
             self;
         match message {
-            Message::Hello(hello) => {
+            PeerMessage::Hello(hello) => {
                 if replica.peers.hello(ctx, from, hello, &replica.blocks.chain().sealed().state) {
                     self.greet(ctx, from);
                 }
             }
-            Message::Ping { nonce } if signing.is_clock_unset(ctx.now) => {
+            PeerMessage::Ping { nonce } if signing.is_clock_unset(ctx.now) => {
                 replica.peers.ping_with_unset_clock(ctx, from, *nonce);
             }
-            Message::Ping { nonce } => replica.peers.ping(ctx, from, *nonce),
-            Message::Pong { nonce, clock } => replica.peers.pong(ctx.now, from, *nonce, clock.0),
-            Message::Tip(tip) => {
+            PeerMessage::Ping { nonce } => replica.peers.ping(ctx, from, *nonce),
+            PeerMessage::Pong { nonce, clock } => {
+                replica.peers.pong(ctx.now, from, *nonce, clock.0)
+            }
+            PeerMessage::Tip(tip) => {
                 replica.blocks.on_tip(ctx, &mut replica.peers, from, *tip);
                 storage.on_peer_tip();
                 signing.on_peer_tip(replica, ctx.now.mono, from);
             }
-            Message::Floor(height) => {
+            PeerMessage::Floor(height) => {
                 if let Some(peer) = replica.peers.peer_mut(from) {
                     peer.has_blocks_from = Some(*height);
                 }
                 // A greeting begins with this frame.
                 self.end_visit(ctx, from);
             }
-            Message::Have(ids) => {
+            PeerMessage::Have(ids) => {
                 replica.blocks.on_messages_announced(ctx, &mut replica.peers, from, ids)
             }
-            Message::Want(_) => self.on_messages_wanted(ctx, from, message),
-            Message::Messages(list) => {
+            PeerMessage::Want(_) => self.on_messages_wanted(ctx, from, message),
+            PeerMessage::Messages(list) => {
                 replica.blocks.on_messages_delivered(ctx, &mut replica.peers, from, list, bytes)
             }
-            Message::NewBlock { header, ids } => {
+            PeerMessage::NewBlock { header, ids } => {
                 replica.blocks.on_new_block(ctx, &mut replica.peers, from, header, ids)
             }
-            Message::Join(request) if replica.is_masternode_peer(from) => {
+            PeerMessage::Join(request) if replica.is_masternode_peer(from) => {
                 let book = connections.address_book();
                 self.joining.on_forwarded_request(ctx, replica, book, from, request);
             }
-            Message::Find { .. }
-            | Message::WantHeaders { .. }
-            | Message::WantAncestors { .. }
-            | Message::WantBodies { .. }
-            | Message::WantSeals { .. }
-            | Message::WantState { .. }
-            | Message::WantPast { .. }
-            | Message::Cold(_)
-            | Message::Join(_)
-            | Message::Space(SpaceMessage::WantPart { .. })
-            | Message::WantVotes { .. } => self.queue_request(from, message),
-            Message::Bodies { .. } | Message::Intersect { .. } | Message::Headers { .. } => {
+            PeerMessage::Find { .. }
+            | PeerMessage::WantHeaders { .. }
+            | PeerMessage::WantAncestors { .. }
+            | PeerMessage::WantBodies { .. }
+            | PeerMessage::WantSeals { .. }
+            | PeerMessage::WantState { .. }
+            | PeerMessage::WantPast { .. }
+            | PeerMessage::Cold(_)
+            | PeerMessage::Join(_)
+            | PeerMessage::Space(SpaceMessage::WantPart { .. })
+            | PeerMessage::WantVotes { .. } => self.queue_request(from, message),
+            PeerMessage::Bodies { .. }
+            | PeerMessage::Intersect { .. }
+            | PeerMessage::Headers { .. } => {
                 if let Err(reason) =
                     replica.blocks.on_sync_answer(ctx, &mut replica.peers, from, message, bytes)
                 {
                     replica.peers.ban(ctx, from, reason);
                 }
             }
-            Message::Gone { request } => {
+            PeerMessage::Gone { request } => {
                 replica.blocks.on_data_unavailable(&mut replica.peers, ctx.now, from, *request);
                 storage.on_answer(ctx, replica, from, *request, message, bytes);
             }
-            Message::Past { request, .. } | Message::State { request, .. } => {
+            PeerMessage::Past { request, .. } | PeerMessage::State { request, .. } => {
                 let stored = storage.on_answer(ctx, replica, from, *request, message, bytes);
                 records.find_older_records(ctx, replica, stored);
             }
             // The peer is about to close the connection. `Disconnected` follows when it has.
-            Message::Bye(reason) => replica.peers.bye(from, *reason),
-            Message::Proposal(_) | Message::Vote(_) | Message::Votes(_) | Message::Prepared(_) => {
+            PeerMessage::Bye(reason) => replica.peers.bye(from, *reason),
+            PeerMessage::Proposal(_)
+            | PeerMessage::Vote(_)
+            | PeerMessage::Votes(_)
+            | PeerMessage::Prepared(_) => {
                 signing.on_votes(replica, ctx.now.mono, from, message);
             }
-            Message::Seals { request, seals } => {
+            PeerMessage::Seals { request, seals } => {
                 storage.on_seals(ctx, replica, from, *request, seals, bytes)
             }
-            Message::Addresses(message) => {
+            PeerMessage::Addresses(message) => {
                 connections.on_address_message(ctx, replica, from, message)
             }
             // These answers are meant for the command `join`. A running node never asks for them.
-            Message::Recoveries(_) | Message::Joined { .. } => {}
-            Message::Revoked(list) => {
+            PeerMessage::Recoveries(_) | PeerMessage::Joined { .. } => {}
+            PeerMessage::Revoked(list) => {
                 self.joining.on_revocations(ctx, replica, connections.address_book(), from, list)
             }
-            Message::Sending(sending) => {
+            PeerMessage::Sending(sending) => {
                 availability.on_peer_alert_channels(ctx.now, replica, from, *sending)
             }
-            Message::Delegation(message) => {
+            PeerMessage::Delegation(message) => {
                 availability.on_delegation_message(ctx, replica, from, message)
             }
-            Message::Watch(message) => availability.on_watch_message(ctx, replica, from, message),
-            Message::Space(message) => {
+            PeerMessage::Watch(message) => {
+                availability.on_watch_message(ctx, replica, from, message)
+            }
+            PeerMessage::Space(message) => {
                 records.on_space_message(ctx, replica, signing, from, message, bytes)
             }
-            Message::Test(message) => {
+            PeerMessage::Test(message) => {
                 let ledger = members.ledger();
                 availability.on_test_message(ctx, replica, connections, ledger, from, message);
             }
-            Message::Relay(message) => replica.peers.on_relay_message(ctx, from, message),
-            Message::Outage(message) => availability.on_outage_message(ctx, replica, from, message),
-            Message::JoinProgress(message) => {
+            PeerMessage::Relay(message) => replica.peers.on_relay_message(ctx, from, message),
+            PeerMessage::Outage(message) => {
+                availability.on_outage_message(ctx, replica, from, message)
+            }
+            PeerMessage::JoinProgress(message) => {
                 self.joining.on_join_message(ctx, replica, from, message)
             }
-            Message::Reserve(refused) => self.reserve.on_peer_refused_writers(from, *refused),
-            Message::Records(list) => {
+            PeerMessage::Reserve(refused) => self.reserve.on_peer_refused_writers(from, *refused),
+            PeerMessage::Records(list) => {
                 replica.blocks.on_records_pushed(ctx, &mut replica.peers, from, list, bytes)
             }
-            Message::Reading(message) => members.registry.on_message(ctx, replica, from, message),
-            Message::Inquiry(message) => members.on_inquiry_message(ctx, replica, from, message),
-            Message::Restart(message) => {
+            PeerMessage::Reading(message) => {
+                members.registry.on_message(ctx, replica, from, message)
+            }
+            PeerMessage::Inquiry(message) => {
+                members.on_inquiry_message(ctx, replica, from, message)
+            }
+            PeerMessage::Restart(message) => {
                 self.trust.on_restart_message(ctx, &mut replica.peers, from, message)
             }
-            Message::Trust(message) => {
+            PeerMessage::Trust(message) => {
                 self.trust.on_trust_message(ctx, &mut replica.peers, from, message)
             }
-            Message::Compact(message) => self.route_compact(ctx, from, message),
+            PeerMessage::Compact(message) => self.route_compact(ctx, from, message),
             // These are for the driver. The core has only charged the sender for them.
-            Message::Monitor(_)
-            | Message::LineVerdicts(_)
-            | Message::BoardName(_)
-            | Message::StartingOver
-            | Message::Mailbox(_)
-            | Message::Preferences(_) => {}
+            PeerMessage::Monitor(_)
+            | PeerMessage::LineVerdicts(_)
+            | PeerMessage::BoardName(_)
+            | PeerMessage::StartingOver
+            | PeerMessage::Mailbox(_)
+            | PeerMessage::Preferences(_) => {}
         }
     }
 
     /// Lets a peer's request wait for its turn.
-    fn queue_request(&mut self, from: PeerId, request: &Message) {
+    fn queue_request(&mut self, from: PeerId, request: &PeerMessage) {
         let Some(peer) = self.replica.peers.get(from) else { return };
         // Only members may request votes, the forks that are voted on, and snapshots.
         if peer.masternode || is_public_request(request) {
@@ -269,7 +288,7 @@ impl Node {
     /// Answers a request for messages. Gossip must be fast, so members skip the queue. They are
     /// charged for the answer, because it may be thirty times as long as the question and could
     /// fill our line.
-    fn on_messages_wanted(&mut self, ctx: &mut EventContext, from: PeerId, request: &Message) {
+    fn on_messages_wanted(&mut self, ctx: &mut EventContext, from: PeerId, request: &PeerMessage) {
         let skips_queue = self.replica.is_masternode_peer(from)
             && !self.work.has_tx_requests(from)
             && self.members.may_read(&self.replica, from);
@@ -277,7 +296,7 @@ impl Node {
             return self.queue_request(from, request);
         }
 
-        if let Message::Want(ids) = request {
+        if let PeerMessage::Want(ids) = request {
             let sent_before = ctx.out.count();
             self.replica.blocks.serve_messages(ctx, from, ids);
             let bytes = ctx.out.frame_bytes_from_output(sent_before);
@@ -286,7 +305,7 @@ impl Node {
     }
 
     /// Answers a request whose turn has come.
-    pub(super) fn serve(&mut self, ctx: &mut EventContext, to: PeerId, request: &Message) {
+    pub(super) fn serve(&mut self, ctx: &mut EventContext, to: PeerId, request: &PeerMessage) {
         let replica = &mut self.replica;
         if let Some(refusal) = access_denied_answer(request)
             && !self.members.may_read(replica, to)
@@ -295,39 +314,41 @@ impl Node {
         }
 
         match request {
-            Message::Find { request: ANNOUNCEMENT_REQUEST, locator }
+            PeerMessage::Find { request: ANNOUNCEMENT_REQUEST, locator }
                 if let Some(peer) = replica.peers.get(to)
                     && replica.peers.asks_for_announcements(peer) =>
             {
                 replica.blocks.serve_announcement(ctx, to, locator)
             }
-            Message::Find { request, locator } => {
+            PeerMessage::Find { request, locator } => {
                 ctx.out.send(to, serve::common_point(&ctx.db, *request, locator, replica.chain()));
             }
-            Message::WantHeaders { request, above } => {
+            PeerMessage::WantHeaders { request, above } => {
                 ctx.out.send(to, serve::headers(&ctx.db, *request, above, replica.chain()));
             }
-            Message::WantAncestors { request, of } => {
+            PeerMessage::WantAncestors { request, of } => {
                 ctx.out.send(to, serve::ancestors(&ctx.db, *request, of, replica.chain()));
             }
-            Message::WantBodies { request, points } => {
+            PeerMessage::WantBodies { request, points } => {
                 ctx.out.send(to, serve::bodies(&ctx.db, *request, points))
             }
-            Message::WantSeals { request, after } => serve::send_seals(ctx, to, *request, *after),
-            Message::WantState { request, index, part } => {
+            PeerMessage::WantSeals { request, after } => {
+                serve::send_seals(ctx, to, *request, *after)
+            }
+            PeerMessage::WantState { request, index, part } => {
                 ctx.out.send(to, serve::state_part(&ctx.db, *request, *index, *part));
             }
-            Message::WantPast { request, question } => {
+            PeerMessage::WantPast { request, question } => {
                 self.storage.answer_history_request(ctx, replica, to, *request, question)
             }
-            Message::WantVotes { .. } => {
+            PeerMessage::WantVotes { .. } => {
                 self.signing.serve_votes(ctx, replica, to, request);
             }
-            Message::Want(ids) => {
+            PeerMessage::Want(ids) => {
                 replica.blocks.serve_messages(ctx, to, ids);
             }
-            Message::Space(message) => self.serve_snapshot_part(ctx, to, message),
-            Message::Cold(message) => {
+            PeerMessage::Space(message) => self.serve_snapshot_part(ctx, to, message),
+            PeerMessage::Cold(message) => {
                 let answer = self.members.answer_cold(
                     ctx,
                     replica,
@@ -337,10 +358,10 @@ impl Node {
                     message,
                 );
                 if let Some(answer) = answer {
-                    ctx.out.send(to, Message::Cold(answer));
+                    ctx.out.send(to, PeerMessage::Cold(answer));
                 }
             }
-            Message::Join(request) => {
+            PeerMessage::Join(request) => {
                 let book = self.connections.address_book();
                 self.joining.answer_join(ctx, replica, book, to, request);
             }
@@ -353,21 +374,21 @@ impl Node {
         let SpaceMessage::WantPart { request, part } = message else { return };
         let may_read = self.members.may_read(&self.replica, to);
         let bytes = if may_read { ctx.db.snapshot_part(part) } else { None };
-        ctx.out.send(to, Message::Space(SpaceMessage::Part { request: *request, bytes }));
+        ctx.out.send(to, PeerMessage::Space(SpaceMessage::Part { request: *request, bytes }));
     }
 }
 
 /// The refusal that a non-member gets on a private network. `None` if anybody may make this
 /// request.
-fn access_denied_answer(request: &Message) -> Option<Message> {
-    if let Message::WantBodies { request, .. }
-    | Message::WantState { request, .. }
-    | Message::WantPast {
+fn access_denied_answer(request: &PeerMessage) -> Option<PeerMessage> {
+    if let PeerMessage::WantBodies { request, .. }
+    | PeerMessage::WantState { request, .. }
+    | PeerMessage::WantPast {
         request,
         question: PastQuestion::Base | PastQuestion::Blocks { .. },
     } = request
     {
-        return Some(Message::Gone { request: *request });
+        return Some(PeerMessage::Gone { request: *request });
     }
-    matches!(request, Message::Want(_)).then(|| Message::Messages(Vec::new()))
+    matches!(request, PeerMessage::Want(_)).then(|| PeerMessage::Messages(Vec::new()))
 }

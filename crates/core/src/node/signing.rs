@@ -16,7 +16,7 @@ use crate::consensus::{Consensus, ConsensusOutcome, HeldVotes, VoteRequest, Vote
 use crate::contract::event::{IntendedRegistration, PeerId, RestoreProgress, RestoredKey};
 use crate::contract::event_context::EventContext;
 use crate::contract::note::{ClockDistrust, MissReason, Note};
-use crate::contract::tables::{self, Reader, Table};
+use crate::contract::tables::{self, DbView, Table};
 use crate::homes::presence::Presence;
 use crate::report::calendar::Calendar;
 use crate::rules::beacon::commitment_to;
@@ -25,7 +25,7 @@ use crate::rules::heard::heartbeat_tag;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Monotonic, Now, Round, Timestamp};
 use crate::types::evidence::Evidence;
-use crate::types::message::{ByeReason, Message};
+use crate::types::message::{ByeReason, PeerMessage};
 use crate::types::point::Point;
 use crate::types::seal::{Quorum, Step, Vote};
 use crate::types::sign::{ProtectionState, SignRecord, SignState};
@@ -66,7 +66,7 @@ pub(super) struct Signing {
 }
 
 impl Signing {
-    pub(super) fn open(setup: &Setup, replica: &Replica, now: Now, db: &dyn Reader) -> Signing {
+    pub(super) fn open(setup: &Setup, replica: &Replica, now: Now, db: &dyn DbView) -> Signing {
         let Replica { network, key, verifier, .. } = replica;
         let chain = replica.blocks.chain();
         let mut sign_state = setup.signed;
@@ -434,10 +434,10 @@ impl Signing {
         ctx: &mut EventContext,
         replica: &mut Replica,
         to: PeerId,
-        request: &Message,
+        request: &PeerMessage,
     ) {
-        let Message::WantVotes { index, view, prepares, commits } = request else { return };
-        if let Some(peer) = replica.peers.notes_mut(to) {
+        let PeerMessage::WantVotes { index, view, prepares, commits } = request else { return };
+        if let Some(peer) = replica.peers.peer_mut_uncounted(to) {
             peer.asked_for_votes_on_seal = Some(replica.blocks.chain().certified_index() + 1);
         }
 
@@ -466,9 +466,9 @@ impl Signing {
         replica: &mut Replica,
         now: Monotonic,
         from: PeerId,
-        message: &Message,
+        message: &PeerMessage,
     ) {
-        let Some(peer) = replica.peers.notes_mut(from) else { return };
+        let Some(peer) = replica.peers.peer_mut_uncounted(from) else { return };
         if !peer.masternode {
             return;
         }
@@ -477,9 +477,9 @@ impl Signing {
             peer.voted_on_seal = Some(own.index);
             self.consensus.on_voter_heard(&own.voter);
         }
-        if let Message::Proposal(proposal) = message {
+        if let PeerMessage::Proposal(proposal) = message {
             self.consensus.handle_proposal(now, from, proposal);
-        } else if let Message::Prepared(quorum) = message {
+        } else if let PeerMessage::Prepared(quorum) = message {
             self.consensus.handle_prepare_quorum(from, quorum);
         } else {
             for vote in message.votes() {
@@ -716,7 +716,7 @@ impl Signing {
         ctx: &mut EventContext,
         replica: &mut Replica,
         from: PeerId,
-        message: &Message,
+        message: &PeerMessage,
     ) -> bool {
         let has_forged_signature =
             self.double_sign.scan_for_own_signatures(ctx, message, &mut self.sign_state);
@@ -725,10 +725,10 @@ impl Signing {
             return false;
         }
 
-        if let Message::Prepared(quorum) = message {
+        if let PeerMessage::Prepared(quorum) = message {
             self.find_own_vote_in_peer_quorum(ctx, replica, from, quorum);
         }
-        if let Message::Proposal(proposal) = message
+        if let PeerMessage::Proposal(proposal) = message
             && let Some(quorum) = &proposal.prepared
         {
             self.find_own_vote_in_peer_quorum(ctx, replica, from, quorum);
@@ -786,7 +786,7 @@ impl Signing {
         }
         let check = self.find_own_prepare_vote(ctx, replica, quorum);
         if check == SignatureCheck::Forged
-            && let Some(peer) = replica.peers.notes_mut(from)
+            && let Some(peer) = replica.peers.peer_mut_uncounted(from)
         {
             peer.shows_invalid_quorums = true;
         }
@@ -832,7 +832,7 @@ fn on_double_vote(ctx: &mut EventContext, replica: &mut Replica, first: Vote, se
     if is_new {
         let peers: Vec<PeerId> = replica.member_peers().map(|peer| peer.id).collect();
         for vote in [first, second] {
-            ctx.out.broadcast(peers.clone(), Message::Vote(vote));
+            ctx.out.broadcast(peers.clone(), PeerMessage::Vote(vote));
         }
     }
 }

@@ -6,7 +6,7 @@ use super::Node;
 use super::members::SwitchStatus;
 use crate::contract::registry_status::RegistryStatus;
 use crate::contract::status::{
-    BeatStatus, ClockStatus, FreshReadFailure, RulesStatus, Status, TipStatus, UpdateStatus,
+    BeatStatus, ClockStatus, FreshReadError, RulesStatus, Status, TipStatus, UpdateStatus,
 };
 use crate::fetch::fresh;
 use crate::rules::beats::Beats;
@@ -111,22 +111,22 @@ impl Node {
     }
 
     /// Why a fresh read has just failed.
-    pub fn fresh_read_failure(&self, now: Now) -> FreshReadFailure {
+    pub fn fresh_read_failure(&self, now: Now) -> FreshReadError {
         let replica = &self.replica;
         let voters = replica.blocks.certificates().electorate();
         let members = replica.member_peers().filter_map(|peer| peer.key);
         let connected: BTreeSet<PublicKey> = members.chain([replica.key.public()]).collect();
         if fresh::is_quorum(voters, connected.iter()) {
-            return FreshReadFailure::NoAnswer;
+            return FreshReadError::NoAnswer;
         }
 
         if now.mono.since(replica.started_at) < STARTUP_CONNECT_GRACE_MS {
-            return FreshReadFailure::Connecting;
+            return FreshReadError::Connecting;
         }
         if replica.sealed_state().rule_set().has_rules_2()
             && self.availability.lacks_online_quorum(replica)
         {
-            return FreshReadFailure::VotersAway;
+            return FreshReadError::VotersAway;
         }
 
         let presence = self.availability.presence();
@@ -136,9 +136,9 @@ impl Node {
             connected.contains(key) || (!presence.was_lost_lately(key, now.mono) && !is_silent)
         });
         if fresh::is_quorum(voters, maybe_running) {
-            FreshReadFailure::NotConnected
+            FreshReadError::NotConnected
         } else {
-            FreshReadFailure::Connecting
+            FreshReadError::Connecting
         }
     }
 
@@ -229,7 +229,7 @@ impl Node {
             awaits_vote: signing
                 .wake_heartbeats()
                 .has_not_voted_since_start(signing.sign_state().vote),
-            lacks_voters: !availability.reaches_quorum(replica, now),
+            lacks_voters: !availability.has_answering_quorum(replica, now),
         })
     }
 }

@@ -9,7 +9,7 @@ use crate::contract::event::{DiskReserve, PeerId};
 use crate::contract::event_context::EventContext;
 use crate::contract::pruned::{self, Floor};
 use crate::contract::status::KeptStatus;
-use crate::contract::tables::{self, Reader};
+use crate::contract::tables::{self, DbView};
 use crate::finality::certificates::Certificates;
 use crate::records::index::RecordIndex;
 use crate::retention::backfill::{Backfill, PageOutcome};
@@ -19,7 +19,7 @@ use crate::retention::policy::{Keep, Retention};
 use crate::retention::pruner::Pruner;
 use crate::retention::serve::HistoryServer;
 use crate::types::clock::{Height, Monotonic, Now};
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::message::past::{OldBlock, PastAnswer, PastQuestion};
 use crate::types::network::Network;
 use crate::types::seal::Seal;
@@ -40,7 +40,7 @@ pub(super) struct Storage {
 }
 
 impl Storage {
-    pub(super) fn open(replica: &Replica, db: &dyn Reader) -> Storage {
+    pub(super) fn open(replica: &Replica, db: &dyn DbView) -> Storage {
         Storage {
             history_floor: Floor::of(db),
             pruner: Pruner::default(),
@@ -202,7 +202,7 @@ impl Storage {
         replica: &mut Replica,
         from: PeerId,
         request: u32,
-        message: &'a Message,
+        message: &'a PeerMessage,
         bytes: u32,
     ) -> &'a [OldBlock] {
         // The jump, eviction and backfill all send such requests, so each is offered the answer.
@@ -211,7 +211,7 @@ impl Storage {
             return &[];
         }
 
-        let page = if let Message::Past { answer, .. } = message
+        let page = if let PeerMessage::Past { answer, .. } = message
             && let PastAnswer::Blocks { blocks, next } = &**answer
         {
             Some((&blocks[..], *next))
@@ -297,9 +297,9 @@ impl Storage {
         };
         let reply = match sources.answer(question) {
             Some(answer) if !self.evictor.must_decline(question) => {
-                Message::Past { request, answer: Box::new(answer) }
+                PeerMessage::Past { request, answer: Box::new(answer) }
             }
-            _ => Message::Gone { request },
+            _ => PeerMessage::Gone { request },
         };
         ctx.out.send(to, reply);
     }
@@ -364,6 +364,6 @@ impl Storage {
     pub(super) fn announce_history_floor(&mut self, ctx: &mut EventContext, replica: &Replica) {
         self.history_floor = Floor::of(&ctx.db);
         let peers = replica.peers.ready().map(|peer| peer.id).collect();
-        ctx.out.broadcast(peers, Message::Floor(self.history_floor.height));
+        ctx.out.broadcast(peers, PeerMessage::Floor(self.history_floor.height));
     }
 }

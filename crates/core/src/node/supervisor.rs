@@ -157,7 +157,7 @@ mod tests {
     use crate::fixture::{self, Disk};
     use crate::types::clock::{Now, Timestamp};
     use crate::types::hash::Hash;
-    use crate::types::message::Message;
+    use crate::types::message::PeerMessage;
 
     fn node() -> Node {
         let setup = fixture::setup(&fixture::network(1, &[]), 1, Hash::default(), &Disk::default());
@@ -166,7 +166,7 @@ mod tests {
     }
 
     fn outputs() -> Vec<Output> {
-        let message = Rc::new(Message::Ping { nonce: 1 });
+        let message = Rc::new(PeerMessage::Ping { nonce: 1 });
         vec![Output::Persist(Batch::default()), Output::Send { peers: Vec::new(), message }]
     }
 

@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
 use super::{Node, Setup};
-use crate::contract::discovery::DialFailure;
+use crate::contract::discovery::DialError;
 use crate::contract::event::{Input, Output, PeerId};
 use crate::contract::note::Note;
 use crate::fixture::{self, Disk};
@@ -26,7 +26,7 @@ use crate::types::endpoint::Endpoint;
 use crate::types::hash::{BlockHash, Hash, hash};
 use crate::types::header::SignedHeader;
 use crate::types::key::{PublicKey, Verifier};
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::network::Network;
 use crate::types::seal::Step;
 use crate::types::sign::SignRecord;
@@ -59,10 +59,10 @@ struct World {
     entered: Vec<(u64, u32)>,
 }
 
-/// A planned crash: in the event of the node's `vote`-th vote from now, after `effects` effects.
+/// A planned crash: in the event of the node's `vote`-th vote from now, after `outputs` outputs.
 struct Death {
     vote: usize,
-    effects: usize,
+    outputs: usize,
 }
 
 impl World {
@@ -109,13 +109,13 @@ impl World {
         Node::open(setup, self.now(), &self.disks[index]).expect("the disk is whole")
     }
 
-    /// Whether node 0 should crash in the event that has these effects.
-    fn dies(&mut self, index: usize, effects: &[Output]) -> bool {
-        let votes = matches!(effects.first(), Some(Output::Guard(SignRecord::Vote(_))));
+    /// Whether node 0 should crash in the event that has these outputs.
+    fn dies(&mut self, index: usize, outputs: &[Output]) -> bool {
+        let votes = matches!(outputs.first(), Some(Output::Guard(SignRecord::Vote(_))));
         let Some(death) = self.death.as_mut().filter(|_| index == 0 && votes) else { return false };
         // The counter wraps after the chosen vote, so no later vote matches.
         death.vote = death.vote.wrapping_sub(1);
-        death.vote == 0 && effects.len() >= death.effects
+        death.vote == 0 && outputs.len() >= death.outputs
     }
 
     /// Runs an event and all that follows from it; messages and dials arrive at once.
@@ -126,22 +126,22 @@ impl World {
                 continue;
             }
             let now = self.now();
-            let mut effects = self.nodes[index].step(now, event, Vec::new(), &self.disks[index]);
-            if self.dies(index, &effects) {
-                let count = self.death.take().map_or(0, |death| death.effects);
-                effects.truncate(count);
+            let mut outputs = self.nodes[index].step(now, event, Vec::new(), &self.disks[index]);
+            if self.dies(index, &outputs) {
+                let count = self.death.take().map_or(0, |death| death.outputs);
+                outputs.truncate(count);
                 self.down = Some(index);
             }
-            for effect in effects {
-                events.extend(self.perform(index, effect));
+            for output in outputs {
+                events.extend(self.perform(index, output));
             }
         }
     }
 
-    /// Carries out a node's effect. Returns the resulting events, each with the index of the node
+    /// Carries out a node's output. Returns the resulting events, each with the index of the node
     /// that gets it.
-    fn perform(&mut self, index: usize, effect: Output) -> Vec<(usize, Input)> {
-        match effect {
+    fn perform(&mut self, index: usize, output: Output) -> Vec<(usize, Input)> {
+        match output {
             Output::Guard(record) => {
                 let admitted = self.disks[index].signed.admit(record);
                 self.disks[index].signed = admitted.expect("nothing is signed twice");
@@ -158,7 +158,7 @@ impl World {
             Output::Dial { endpoint } | Output::DialMember { endpoint }
                 if self.down.is_some() || endpoint != fixture::endpoint(2) =>
             {
-                return vec![(index, Input::DialFailed { endpoint, why: DialFailure::Refused })];
+                return vec![(index, Input::DialFailed { endpoint, why: DialError::Refused })];
             }
             Output::Dial { endpoint } | Output::DialMember { endpoint } => {
                 let connected = |(side, dialled)| {
@@ -174,7 +174,7 @@ impl World {
                 return [(index, true), (1 - index, false)].map(connected).into();
             }
             Output::Close { .. } | Output::Stop(_) => {
-                panic!("nobody has a reason to close: {effect:?}")
+                panic!("nobody has a reason to close: {output:?}")
             }
             Output::Note(Note::BlockStored { point, .. }) if index == 1 => {
                 self.stored.push(point.hash)
@@ -194,7 +194,7 @@ impl World {
         Vec::new()
     }
 
-    fn note_shown(&mut self, message: &Message) {
+    fn note_shown(&mut self, message: &PeerMessage) {
         let mut show = |header: &SignedHeader| {
             let at = (header.header.round, header.header.slot);
             self.shown.entry(at).or_default().insert(header.hash());
@@ -203,10 +203,10 @@ impl World {
             let position = (vote.voter, vote.index, vote.view, vote.step);
             self.voted.entry(position).or_default().insert(vote.value);
         }
-        if let Message::NewBlock { header, .. } = message {
+        if let PeerMessage::NewBlock { header, .. } = message {
             show(header);
         }
-        if let Message::Headers { headers, .. } = message {
+        if let PeerMessage::Headers { headers, .. } = message {
             headers.iter().for_each(show);
         }
     }

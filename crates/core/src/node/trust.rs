@@ -8,7 +8,7 @@ use crate::coin::restarts::Restarts;
 use crate::coin::trust_lists::TrustLists;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
-use crate::contract::tables::Reader;
+use crate::contract::tables::DbView;
 use crate::p2p::peers::{Peer, Peers};
 use crate::report::facts::TrustFacts;
 use crate::types::clock::Now;
@@ -31,7 +31,7 @@ pub(super) struct Trust {
 }
 
 impl Trust {
-    pub(super) fn open(setup: &Setup, db: &dyn Reader) -> Trust {
+    pub(super) fn open(setup: &Setup, db: &dyn DbView) -> Trust {
         let lists = TrustLists::open(setup.network.clone(), db);
         Trust {
             restarts: Restarts::open(&lists, db),

@@ -14,7 +14,7 @@ use super::replica::Replica;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::MissReason;
 use crate::contract::pruned::{self, Floor};
-use crate::contract::tables::{self, DutyRecord, Reader, Table};
+use crate::contract::tables::{self, DbView, DutyRecord, Table};
 use crate::homes::line::HomeLine;
 use crate::report::turns::{PastTurn, TurnOutcome};
 use crate::types::address::Address;
@@ -120,7 +120,7 @@ impl TurnLog {
     }
 
     /// The record for a past slot of ours in a beat, if it has neither a record nor a block.
-    fn unrecorded_miss(&self, replica: &Replica, db: &dyn Reader, at: Place) -> Option<DutyRecord> {
+    fn unrecorded_miss(&self, replica: &Replica, db: &dyn DbView, at: Place) -> Option<DutyRecord> {
         let (round, slot) = at;
         let start = replica.network.clock.start_of(round, slot);
         let is_missed = replica.network.clock.is_forging(slot)
@@ -149,12 +149,12 @@ impl TurnView<'_> {
     }
 
     /// What became of one slot in which the node did what `record` says.
-    pub fn judge(&self, db: &dyn Reader, at: Place, record: &DutyRecord) -> PastTurn {
+    pub fn judge(&self, db: &dyn DbView, at: Place, record: &DutyRecord) -> PastTurn {
         self.explain(judge(&self.node.replica, db, at, record))
     }
 
     /// The newest turns, and older ones that have failed. The oldest comes first.
-    pub fn recent(&self, db: &dyn Reader, now: Timestamp) -> Vec<PastTurn> {
+    pub fn recent(&self, db: &dyn DbView, now: Timestamp) -> Vec<PastTurn> {
         let mut turns = self.sealed_turns(db);
         turns.extend(self.unsealed_turns(db, now));
         let newest = turns.split_off(turns.len().saturating_sub(LISTED_MAX));
@@ -167,7 +167,7 @@ impl TurnView<'_> {
         turn.explained(self.line.verdicts.own(), self.node.replica.network.clock.slot_ms)
     }
 
-    fn sealed_turns(&self, db: &dyn Reader) -> Vec<PastTurn> {
+    fn sealed_turns(&self, db: &dyn DbView) -> Vec<PastTurn> {
         let Node { replica, turns: log, .. } = self.node;
         let (until, turns) = &mut *log.cache.borrow_mut();
         if *until < log.next_round {
@@ -179,7 +179,7 @@ impl TurnView<'_> {
         turns.clone()
     }
 
-    fn unsealed_turns(&self, db: &dyn Reader, now: Timestamp) -> Vec<PastTurn> {
+    fn unsealed_turns(&self, db: &dyn DbView, now: Timestamp) -> Vec<PastTurn> {
         let Node { replica, turns: log, .. } = self.node;
         let chain = replica.chain();
         let Some(present) = replica.network.clock.at(now) else { return Vec::new() };
@@ -214,7 +214,7 @@ impl TurnView<'_> {
 }
 
 /// Decides the outcome of a turn in which the node did what `record` says.
-fn judge(replica: &Replica, db: &dyn Reader, at: Place, record: &DutyRecord) -> PastTurn {
+fn judge(replica: &Replica, db: &dyn DbView, at: Place, record: &DutyRecord) -> PastTurn {
     let (round, slot) = at;
     let sealed = replica.chain().sealed().checkpoint.closes(round);
     let (outcome, hash, why) = match (final_own_block(replica, db, at), record) {
@@ -231,7 +231,7 @@ fn judge(replica: &Replica, db: &dyn Reader, at: Place, record: &DutyRecord) -> 
 }
 
 /// Like [`own_block`], but only if that block is final.
-fn final_own_block(replica: &Replica, db: &dyn Reader, at: Place) -> Option<Point> {
+fn final_own_block(replica: &Replica, db: &dyn DbView, at: Place) -> Option<Point> {
     let (round, _) = at;
     if round > replica.chain().seals().adopted().round {
         return None;
@@ -240,7 +240,7 @@ fn final_own_block(replica: &Replica, db: &dyn Reader, at: Place) -> Option<Poin
 }
 
 /// The block with which our key fills a slot on the best chain.
-fn own_block(replica: &Replica, db: &dyn Reader, at: Place) -> Option<Point> {
+fn own_block(replica: &Replica, db: &dyn DbView, at: Place) -> Option<Point> {
     let chain = replica.chain();
 
     // Most turns are recent. Searching from the tip leaves the old parts of the card alone.
@@ -259,7 +259,7 @@ fn own_block(replica: &Replica, db: &dyn Reader, at: Place) -> Option<Point> {
     (first.header.forger == replica.key.public()).then(|| first.point())
 }
 
-fn header_at(db: &dyn Reader, height: u64) -> Option<SignedHeader> {
+fn header_at(db: &dyn DbView, height: u64) -> Option<SignedHeader> {
     pruned::header_at(db, Height(height)).map(|stored| stored.header)
 }
 
@@ -268,7 +268,7 @@ fn place_of(header: &SignedHeader) -> Place {
 }
 
 /// Whether the chain before a slot had as many unsealed blocks as it may, so that nobody could forge.
-fn was_chain_full(replica: &Replica, db: &dyn Reader, at: Place) -> bool {
+fn was_chain_full(replica: &Replica, db: &dyn DbView, at: Place) -> bool {
     let chain = replica.chain();
     let height = chain.first_height_from(Floor::of(db).height, at, db);
     let Some(before) = pruned::header_at(db, Height(height.0 - 1)) else { return false };
@@ -283,12 +283,12 @@ fn first_unsealed_round(replica: &Replica) -> Round {
     if seal.index == 0 { replica.network.first_round } else { seal.round.next() }
 }
 
-fn record_at(db: &dyn Reader, (round, slot): Place) -> Option<DutyRecord> {
+fn record_at(db: &dyn DbView, (round, slot): Place) -> Option<DutyRecord> {
     tables::parse(&db.get(Table::Duties, &tables::duty_key(round, slot))?)
 }
 
 fn records_from(
-    db: &dyn Reader,
+    db: &dyn DbView,
     (round, slot): Place,
 ) -> impl Iterator<Item = (Place, DutyRecord)> {
     let rows = tables::entries(db, Table::Duties, tables::duty_key(round, slot));
@@ -299,7 +299,7 @@ fn records_from(
 /// read forwards, so this reads ever longer spans of rounds, each before the last.
 fn newest_records(
     replica: &Replica,
-    db: &dyn Reader,
+    db: &dyn DbView,
     from: Round,
     until: Round,
 ) -> VecDeque<(Place, DutyRecord)> {

@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use super::peers::{Peer, Peers, Target};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::{EventContext, Identity};
-use crate::contract::tables::{self, Reader, Table};
+use crate::contract::tables::{self, DbView, Table};
 use crate::rules::sealed::SealedState;
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
@@ -31,7 +31,7 @@ use crate::types::endpoint::Endpoint;
 use crate::types::hash::hash;
 use crate::types::host_port::HostPort;
 use crate::types::key::PublicKey;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::network::Network;
 use crate::types::peer_record::{AddressMessage, BUCKETS, PeerRecord, RECORDS_MAX};
 use crate::types::watch::AHEAD_MS;
@@ -81,7 +81,7 @@ impl Entry {
 
 impl AddressBook {
     /// Reads the records from the database.
-    pub fn open(network: &Network, db: &dyn Reader) -> AddressBook {
+    pub fn open(network: &Network, db: &dyn DbView) -> AddressBook {
         let entries: BTreeMap<PublicKey, Entry> = tables::entries(db, Table::Endpoints, Vec::new())
             .filter_map(|(_, value)| tables::parse::<Entry>(&value))
             .map(|entry| (entry.record.key, entry))
@@ -159,7 +159,7 @@ impl AddressBook {
     pub(crate) fn greet(&self, ctx: &mut EventContext, peer: &Peer) {
         let summary =
             AddressMessage::Summary { yours: peer.endpoint.ip, digests: self.bucket_digests };
-        ctx.out.send(peer.id, Message::Addresses(summary));
+        ctx.out.send(peer.id, PeerMessage::Addresses(summary));
     }
 
     /// Asks a member for the buckets whose digests differ from ours.
@@ -177,7 +177,7 @@ impl AddressBook {
             }
         }
         if buckets != 0 {
-            ctx.out.send(with, Message::Addresses(AddressMessage::Want { buckets }));
+            ctx.out.send(with, PeerMessage::Addresses(AddressMessage::Want { buckets }));
         }
     }
 
@@ -366,7 +366,7 @@ fn send<'a>(ctx: &mut EventContext, to: PeerId, records: impl Iterator<Item = &'
     let mut records = records.cloned().peekable();
     while records.peek().is_some() {
         let batch = records.by_ref().take(RECORDS_MAX).collect();
-        ctx.out.send(to, Message::Addresses(AddressMessage::Records(batch)));
+        ctx.out.send(to, PeerMessage::Addresses(AddressMessage::Records(batch)));
     }
 }
 
@@ -421,7 +421,9 @@ mod tests {
             book.tick(&mut ctx, &peers);
 
             let count = |(_, message)| {
-                let Message::Addresses(AddressMessage::Records(list)) = message else { return 0 };
+                let PeerMessage::Addresses(AddressMessage::Records(list)) = message else {
+                    return 0;
+                };
                 list.len()
             };
             fixture::sent(&mut ctx).into_iter().map(count).sum::<usize>()

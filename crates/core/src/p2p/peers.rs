@@ -28,7 +28,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::rc::Rc;
 
-use crate::contract::event::{Fault, PeerId};
+use crate::contract::event::{Blame, PeerId};
 use crate::contract::event_context::EventContext;
 use crate::contract::limits::Limits;
 use crate::contract::note::Note;
@@ -41,7 +41,7 @@ use crate::types::clock::{Monotonic, Now};
 use crate::types::endpoint::{Endpoint, Family};
 use crate::types::hash::Hash;
 use crate::types::key::{PublicKey, SecretKey, Verifier};
-use crate::types::message::{ByeReason, Hello, Message, Tip};
+use crate::types::message::{ByeReason, Hello, PeerMessage, Tip};
 use crate::types::network::{Network, Source};
 use crate::types::rng::Rng;
 use crate::types::version::OLDEST_PEER;
@@ -59,7 +59,7 @@ use reliability::Reliability;
 
 pub use dialler::Target;
 pub use disconnect_history::{Disconnect, DisconnectHistory};
-pub use eviction::{MemberAddresses, before_identity};
+pub use eviction::{MemberIps, choose_evicted_stranger};
 pub use peer::Peer;
 pub use reliability::{ClosedPeer, Lottery, answer_ms};
 
@@ -99,7 +99,7 @@ pub struct Peers {
     /// The anchor and plan of the current round, which determine who has us on their dial list.
     /// `None` before the first round.
     round_plan: Option<(Rc<Anchor>, Rc<Plan>)>,
-    member_count_by_ip: MemberAddresses,
+    member_count_by_ip: MemberIps,
     /// When we last accepted a connection over IPv4 and over IPv6.
     last_inbound_at: BTreeMap<Family, Monotonic>,
     /// Counts changes of connections and of the dial list.
@@ -145,7 +145,7 @@ impl Peers {
             mesh: Mesh::default(),
             majority_clock_bounds: (None, None),
             round_plan: None,
-            member_count_by_ip: MemberAddresses::default(),
+            member_count_by_ip: MemberIps::default(),
             last_inbound_at: BTreeMap::new(),
             change_count: 0,
             failed_dial_count: 0,
@@ -173,7 +173,7 @@ impl Peers {
     }
 
     /// Gives access to a connection for bookkeeping to which no other part has to react.
-    pub(crate) fn notes_mut(&mut self, peer: PeerId) -> Option<&mut Peer> {
+    pub(crate) fn peer_mut_uncounted(&mut self, peer: PeerId) -> Option<&mut Peer> {
         self.peers.get_mut(&peer)
     }
 
@@ -322,7 +322,7 @@ impl Peers {
         let Some(peer) = self.peers.get(&id) else { return };
         let connection = (&peer.channel, peer.dialled);
         let hello = Hello::sign(&self.key, &self.network.id(), connection, &self.verifier);
-        ctx.out.send(id, Message::Hello(hello));
+        ctx.out.send(id, PeerMessage::Hello(hello));
     }
 
     /// Handles a peer's hello. Returns whether the peer has proven its key and stays connected.
@@ -407,26 +407,26 @@ impl Peers {
         if !peer.is_visit {
             let nonce = self.rng.next_u64();
             peer.pinged(ctx.now.mono, nonce);
-            ctx.out.send(id, Message::Ping { nonce });
+            ctx.out.send(id, PeerMessage::Ping { nonce });
         }
         ctx.out.note(Note::PeerReady { peer: id, key: hello.key, endpoint });
         true
     }
 
     /// Handles a connection that the peer, the network or the driver has ended.
-    pub(crate) fn on_disconnected(&mut self, ctx: &mut EventContext, id: PeerId, fault: Fault) {
+    pub(crate) fn on_disconnected(&mut self, ctx: &mut EventContext, id: PeerId, fault: Blame) {
         self.next_tick_at = Monotonic(0);
         let Some(peer) = self.remove_peer(ctx.now.mono, id) else { return };
         self.end_dial(ctx, &peer, peer.bye);
 
         let (by_us, code, message) = match fault {
-            Fault::None => match peer.bye {
+            Blame::None => match peer.bye {
                 Some(reason) => (false, reason.code(), reason.to_string()),
                 None => (false, "gone", "it went away".to_owned()),
             },
-            Fault::Stuck => (true, "stuck", "does not read what it is sent".to_owned()),
-            Fault::Damaged => (true, "damaged", "what it sent was damaged on the way".to_owned()),
-            Fault::Malformed => (true, "malformed", "sent what no node sends".to_owned()),
+            Blame::Stuck => (true, "stuck", "does not read what it is sent".to_owned()),
+            Blame::Damaged => (true, "damaged", "what it sent was damaged on the way".to_owned()),
+            Blame::Malformed => (true, "malformed", "sent what no node sends".to_owned()),
         };
 
         self.disconnects.add(Disconnect {
@@ -439,7 +439,7 @@ impl Peers {
             at: ctx.now.mono,
             count: 1,
         });
-        if fault == Fault::Malformed {
+        if fault == Blame::Malformed {
             self.add_ban(ctx, &peer, ByeReason::Invalid);
         }
     }
@@ -473,18 +473,18 @@ impl Peers {
         &mut self,
         ctx: &mut EventContext,
         id: PeerId,
-        message: &Message,
+        message: &PeerMessage,
         bytes: u32,
     ) -> bool {
         let Some(peer) = self.peers.get_mut(&id) else { return false };
-        if !peer.is_ready() && !matches!(message, Message::Hello(_) | Message::Bye(_)) {
+        if !peer.is_ready() && !matches!(message, PeerMessage::Hello(_) | PeerMessage::Bye(_)) {
             self.close(ctx, id, ByeReason::Protocol);
             return false;
         }
-        if matches!(message, Message::Ping { .. }) {
+        if matches!(message, PeerMessage::Ping { .. }) {
             peer.record_their_ping(ctx.now.mono);
         }
-        if matches!(message, Message::Space(message) if message.is_fresh_read()) {
+        if matches!(message, PeerMessage::Space(message) if message.is_fresh_read()) {
             peer.budget.discount_read_frame();
         }
         if !peer.spend(ctx.now.mono, bytes) {
@@ -543,13 +543,13 @@ impl Peers {
 
     /// Answers a ping.
     pub fn ping(&self, ctx: &mut EventContext, id: PeerId, nonce: u64) {
-        ctx.out.send(id, Message::Pong { nonce, clock: ctx.now.wall });
+        ctx.out.send(id, PeerMessage::Pong { nonce, clock: ctx.now.wall });
     }
 
     /// Answers a ping while our clock is not set, so that it has no say about the peer's (§3). The
     /// first pong says that.
     pub(crate) fn ping_with_unset_clock(&self, ctx: &mut EventContext, id: PeerId, nonce: u64) {
-        ctx.out.send(id, Message::Pong { nonce: !nonce, clock: ctx.now.wall });
+        ctx.out.send(id, PeerMessage::Pong { nonce: !nonce, clock: ctx.now.wall });
         self.ping(ctx, id, nonce);
     }
 
@@ -586,7 +586,7 @@ impl Peers {
             {
                 let nonce = self.rng.next_u64();
                 peer.pinged(ctx.now.mono, nonce);
-                ctx.out.send(peer.id, Message::Ping { nonce });
+                ctx.out.send(peer.id, PeerMessage::Ping { nonce });
             }
 
             // A peer can time out only while it owes us a hello or a pong.
@@ -814,7 +814,7 @@ impl Peers {
 
     /// The IP addresses of registered masternodes. The driver needs them to limit connections that
     /// are still in the handshake.
-    pub fn member_addresses(&self) -> &MemberAddresses {
+    pub fn member_ips(&self) -> &MemberIps {
         &self.member_count_by_ip
     }
 
@@ -856,7 +856,7 @@ impl Peers {
             });
             choose_evicted(&ranked.collect::<Vec<_>>())
         } else {
-            before_identity(
+            choose_evicted_stranger(
                 alike.iter().map(|peer| (peer.id, peer.endpoint.ip)),
                 &self.member_count_by_ip,
             )

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 
 use crate::contract::snapshot;
-use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
+use crate::contract::tables::{self, DbView, Overlay, RowKind, Table};
 use crate::types::address::Address;
 use crate::types::clock::Height;
 use crate::types::cold_key;
@@ -44,7 +44,7 @@ pub fn is_program_topic(topic: &str) -> bool {
 }
 
 /// The topics of the indexed records. `None` if there are too many.
-pub fn indexed_topics(db: &dyn Reader) -> Option<Vec<String>> {
+pub fn indexed_topics(db: &dyn DbView) -> Option<Vec<String>> {
     // The keys of all topics begin with the empty topic's term, less its terminating zero.
     let start = IndexTerm::topic("").0.len() - 1;
     let topics = topics_with_prefix(db, "")?
@@ -63,7 +63,7 @@ impl Filter {
 
     /// The index terms of this filter, in groups. A block with a matching record has at least one
     /// term of each group.
-    pub(super) fn terms(&self, db: &dyn Reader) -> Vec<Vec<IndexTerm>> {
+    pub(super) fn terms(&self, db: &dyn DbView) -> Vec<Vec<IndexTerm>> {
         let mut groups = Vec::new();
         if let Some(topic) = &self.topic {
             groups.push(vec![IndexTerm::topic(topic)]);
@@ -128,19 +128,19 @@ impl IndexTerm {
     }
 
     /// The lowest block of the list from a height on.
-    pub(super) fn first_block_from(&self, db: &dyn Reader, from: Height) -> Option<Height> {
+    pub(super) fn first_block_from(&self, db: &dyn DbView, from: Height) -> Option<Height> {
         let (height, _) = self.first_row_from(db, from)?;
         (height != SENTINEL_HEIGHT).then_some(height)
     }
 
     /// The highest block of the list below a height.
-    pub(super) fn last_block_below(&self, db: &dyn Reader, limit: Height) -> Option<Height> {
+    pub(super) fn last_block_below(&self, db: &dyn DbView, limit: Height) -> Option<Height> {
         let (_, before) = self.first_row_from(db, limit)?;
         (Height(1)..limit).contains(&before).then_some(before)
     }
 
     /// The first row from a height on: its height, and that of the row before.
-    fn first_row_from(&self, db: &dyn Reader, from: Height) -> Option<(Height, Height)> {
+    fn first_row_from(&self, db: &dyn DbView, from: Height) -> Option<(Height, Height)> {
         let (key, value) = db.next(Table::OwnRecords, &self.key(from))?;
         let height = u64::from_be_bytes(key.strip_prefix(&self.0[..])?.try_into().ok()?);
         Some((Height(height), tables::parse(&value)?))
@@ -153,7 +153,7 @@ impl IndexTerm {
 
 /// Terms of which each record with this prefix has one. `None` if the index cannot narrow the
 /// search.
-fn terms_for_prefix(db: &dyn Reader, prefix: &str) -> Option<Vec<IndexTerm>> {
+fn terms_for_prefix(db: &dyn DbView, prefix: &str) -> Option<Vec<IndexTerm>> {
     if prefix.ends_with('/') {
         return Some(vec![IndexTerm::folder(prefix)]);
     }
@@ -166,7 +166,7 @@ fn terms_for_prefix(db: &dyn Reader, prefix: &str) -> Option<Vec<IndexTerm>> {
 }
 
 /// The terms of all topics with a prefix. `None` if there are too many.
-fn topics_with_prefix(db: &dyn Reader, prefix: &str) -> Option<Vec<IndexTerm>> {
+fn topics_with_prefix(db: &dyn DbView, prefix: &str) -> Option<Vec<IndexTerm>> {
     let IndexTerm(mut start) = IndexTerm::topic(prefix);
     start.pop();
 

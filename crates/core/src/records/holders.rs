@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 
 use crate::contract::pruned;
 use crate::contract::snapshot::{self, AgreedSnapshot, Snapshot};
-use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
-use crate::rules::quorum::is_two_thirds;
+use crate::contract::tables::{self, DbView, Overlay, RowKind, Table};
+use crate::rules::quorum::exceeds_two_thirds;
 use crate::types::codec;
 use crate::types::hash::hash;
 use crate::types::key::PublicKey;
@@ -68,7 +68,7 @@ fn add_holder(
     let holding = registry.iter().filter(|member| addresses.contains(&member.address));
     let held_weight = holding.map(|member| u64::from(member.weight)).sum();
     let total_weight = registry.iter().map(|member| u64::from(member.weight)).sum();
-    if is_two_thirds(held_weight, total_weight) {
+    if exceeds_two_thirds(held_weight, total_weight) {
         db.delete(Table::OwnRecords, RowKind::Holders.key(&digest));
         pruned::put(db, RowKind::Snapshot, &key, &AgreedSnapshot { snapshot, since: header.round });
     } else {

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use super::filter::{Filter, IndexTerm, is_program_topic};
 use super::holders;
 use crate::contract::pruned;
-use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
+use crate::contract::tables::{self, DbView, Overlay, RowKind, Table};
 use crate::rules::sealed::Anchor;
 use crate::types::clock::{Height, Monotonic};
 use crate::types::network::Network;
@@ -52,14 +52,14 @@ pub struct Selection {
 
 impl RecordIndex {
     /// Prepares a search for the blocks whose records may match a filter.
-    pub fn select(&self, db: &dyn Reader, filter: &Filter) -> Selection {
+    pub fn select(&self, db: &dyn DbView, filter: &Filter) -> Selection {
         Selection { index: *self, terms: filter.terms(db) }
     }
 
     /// Prepares a search for the records that match a filter and also have one of these topics.
     pub fn select_in_topics(
         &self,
-        db: &dyn Reader,
+        db: &dyn DbView,
         filter: &Filter,
         topics: &[String],
     ) -> Selection {
@@ -69,7 +69,7 @@ impl RecordIndex {
     }
 
     /// If records of a filter from a height on may be evicted, the height from which none is.
-    pub fn evicted_below(&self, db: &dyn Reader, filter: &Filter, from: Height) -> Option<Height> {
+    pub fn evicted_below(&self, db: &dyn DbView, filter: &Filter, from: Height) -> Option<Height> {
         let below = pruned::records_evicted_below(db)?;
         if filter.topic.as_deref().is_some_and(is_program_topic) {
             return None;
@@ -79,12 +79,12 @@ impl RecordIndex {
     }
 
     /// Whether a block that a round seal covers has a record of this topic.
-    pub fn has_topic(db: &dyn Reader, topic: &str) -> bool {
+    pub fn has_topic(db: &dyn DbView, topic: &str) -> bool {
         IndexTerm::topic(topic).first_block_from(db, Height(1)).is_some()
     }
 
     /// Reads from the database how far the index has come.
-    pub(crate) fn open(db: &dyn Reader) -> RecordIndex {
+    pub(crate) fn open(db: &dyn DbView) -> RecordIndex {
         let persisted_height = pruned::get(db, RowKind::Indexed, &[]).unwrap_or_default();
         let last_block_with_records = db
             .last(Table::OwnRecords)
@@ -206,7 +206,7 @@ impl RecordIndex {
     }
 
     /// The lowest height from `from` on whose block may hold records.
-    pub fn at_or_above(&self, db: &dyn Reader, from: Height) -> Height {
+    pub fn at_or_above(&self, db: &dyn DbView, from: Height) -> Height {
         if from <= self.indexed_height
             && let Some((key, _)) = db.next(Table::OwnRecords, &key_of(from))
             && let Some(height) = height_from_key(&key)
@@ -217,13 +217,13 @@ impl RecordIndex {
     }
 
     /// The first block from a height on that is above the index. Pruned heights are skipped.
-    fn unindexed_from(&self, db: &dyn Reader, from: Height) -> Height {
+    fn unindexed_from(&self, db: &dyn DbView, from: Height) -> Height {
         let from = from.max(self.indexed_height.next());
         pruned::block_from(db, from).map_or(from, |block| block.height)
     }
 
     /// The highest height below `limit` whose block may hold records.
-    pub fn below(&self, db: &dyn Reader, limit: Height) -> Option<Height> {
+    pub fn below(&self, db: &dyn DbView, limit: Height) -> Option<Height> {
         if let Some(found) = self.unindexed_below(db, limit) {
             return Some(found);
         }
@@ -235,7 +235,7 @@ impl RecordIndex {
     }
 
     /// The highest block below `limit`, if it is above the index.
-    fn unindexed_below(&self, db: &dyn Reader, limit: Height) -> Option<Height> {
+    fn unindexed_below(&self, db: &dyn DbView, limit: Height) -> Option<Height> {
         if limit <= self.indexed_height.next() {
             return None;
         }
@@ -245,7 +245,7 @@ impl RecordIndex {
 
 impl Selection {
     /// The lowest height from `from` on whose block may hold matching records.
-    pub fn at_or_above(&self, db: &dyn Reader, from: Height) -> Height {
+    pub fn at_or_above(&self, db: &dyn DbView, from: Height) -> Height {
         let beyond = self.index.indexed_height.next();
         if self.terms.is_empty() || from >= beyond {
             return self.index.at_or_above(db, from);
@@ -260,7 +260,7 @@ impl Selection {
     }
 
     /// The highest height below `limit` whose block may hold matching records.
-    pub fn below(&self, db: &dyn Reader, limit: Height) -> Option<Height> {
+    pub fn below(&self, db: &dyn DbView, limit: Height) -> Option<Height> {
         if self.terms.is_empty() || self.index.unindexed_below(db, limit).is_some() {
             return self.index.below(db, limit);
         }
@@ -310,7 +310,7 @@ fn height_from_key(key: &[u8]) -> Option<Height> {
 }
 
 /// The height of the indexed block before this one, or 0 if there is none.
-fn previous_indexed(db: &dyn Reader, height: Height) -> Height {
+fn previous_indexed(db: &dyn DbView, height: Height) -> Height {
     if let Some(value) = db.get(Table::OwnRecords, &key_of(height))
         && let Some(previous) = tables::parse::<Height>(&value)
         && previous < height
@@ -357,7 +357,7 @@ mod tests {
         index
     }
 
-    fn downwards(index: &RecordIndex, db: &dyn Reader, limit: u64) -> Vec<u64> {
+    fn downwards(index: &RecordIndex, db: &dyn DbView, limit: u64) -> Vec<u64> {
         let first = index.below(db, Height(limit));
         std::iter::successors(first, |at| index.below(db, *at)).map(|at| at.0).collect()
     }

@@ -38,9 +38,9 @@ use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
 
-use crate::contract::event::{IdempotencyKey, WriteOrder, WriteRefusal};
+use crate::contract::event::{IdempotencyKey, WriteRefusal, WriteRequest};
 use crate::contract::event_context::EventContext;
-use crate::contract::tables::{self, Reader, Table};
+use crate::contract::tables::{self, DbView, Table};
 use crate::types::clock::{DAY_MS, Height, Round, Timestamp};
 use crate::types::codec;
 use crate::types::hash::{Hash, hash};
@@ -66,7 +66,7 @@ const UNSEALED_BYTES_MAX: u64 = 8 * 1024 * 1024;
 
 /// A record that a client has submitted to this node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OrderedRecord {
+pub struct RequestedRecord {
     /// The record's topic and content. They are dropped once a seal covers the record.
     text: Option<(String, String)>,
     /// H("record", topic and content).
@@ -83,7 +83,7 @@ pub struct OrderedRecord {
 /// Keeps the records that our clients have submitted, so that each gets into the chain exactly
 /// once.
 pub struct OwnRecords {
-    records: BTreeMap<u64, OrderedRecord>,
+    records: BTreeMap<u64, RequestedRecord>,
     /// The number of the record that was submitted with each idempotency key.
     numbers_by_idempotency_key: BTreeMap<IdempotencyKey, u64>,
     /// The digests and times of our records of the last day that we know only from the chain. They
@@ -91,7 +91,7 @@ pub struct OwnRecords {
     recovered_from_chain: BTreeMap<u64, (Hash, Timestamp)>,
     /// The round, and our last record number in the chain, at which we last sent all that we could.
     last_fully_sent_at: Option<(Round, u64)>,
-    /// The sum of [`OrderedRecord::unsealed_bytes`] over `records`.
+    /// The sum of [`RequestedRecord::unsealed_bytes`] over `records`.
     unsealed_bytes: u64,
     /// No record below this number waits for a seal.
     first_unsealed_number: u64,
@@ -99,7 +99,7 @@ pub struct OwnRecords {
     expiry_time: Timestamp,
 }
 
-impl OrderedRecord {
+impl RequestedRecord {
     fn is_expiring(&self) -> bool {
         matches!(self.key, Some(IdempotencyKey::Expiring(_)))
     }
@@ -146,10 +146,10 @@ fn key_of(number: u64) -> Vec<u8> {
 
 impl OwnRecords {
     /// Reads our records from the database.
-    pub fn open(db: &dyn Reader) -> OwnRecords {
+    pub fn open(db: &dyn DbView) -> OwnRecords {
         let stored = tables::entries(db, Table::Outbox, Vec::new()).filter_map(|(key, value)| {
             let number = u64::from_be_bytes(key.try_into().ok()?);
-            Some((number, tables::parse::<OrderedRecord>(&value)?))
+            Some((number, tables::parse::<RequestedRecord>(&value)?))
         });
 
         let mut records = BTreeMap::new();
@@ -164,7 +164,7 @@ impl OwnRecords {
 
         let numbers_by_idempotency_key =
             records.iter().filter_map(|(number, record)| Some((record.key?, *number))).collect();
-        let unsealed_bytes = records.values().map(OrderedRecord::unsealed_bytes).sum();
+        let unsealed_bytes = records.values().map(RequestedRecord::unsealed_bytes).sum();
         OwnRecords {
             numbers_by_idempotency_key,
             records,
@@ -191,11 +191,14 @@ impl OwnRecords {
     }
 
     pub(crate) fn is_expiring(&self, number: u64) -> bool {
-        self.records.get(&number).is_some_and(OrderedRecord::is_expiring)
+        self.records.get(&number).is_some_and(RequestedRecord::is_expiring)
     }
 
     /// The answer to a repeated write. `None` if we do not know its idempotency key.
-    pub(crate) fn answer_for_retry(&self, order: &WriteOrder) -> Option<Result<u64, WriteRefusal>> {
+    pub(crate) fn answer_for_retry(
+        &self,
+        order: &WriteRequest,
+    ) -> Option<Result<u64, WriteRefusal>> {
         let number = self.number_of(&order.key?)?;
         let digest = digest(&order.topic, &order.content);
         let is_same = self.records.get(&number).is_some_and(|record| record.digest == digest);
@@ -203,7 +206,7 @@ impl OwnRecords {
     }
 
     /// The numbers of recovered records that an earlier try of this write may have made.
-    pub(crate) fn possible_duplicates_of(&self, order: &WriteOrder) -> Vec<u64> {
+    pub(crate) fn possible_duplicates_of(&self, order: &WriteRequest) -> Vec<u64> {
         let wanted = digest(&order.topic, &order.content);
         let newest_first = self.recovered_from_chain.iter().rev();
         let same_text = newest_first.clone().filter(|(_, (digest, _))| *digest == wanted);
@@ -230,7 +233,7 @@ impl OwnRecords {
             self.remove(ctx, copy);
         }
         let text = Some((record.topic, record.content));
-        let restored = OrderedRecord { text, digest, key: Some(key), at, is_displaced: false };
+        let restored = RequestedRecord { text, digest, key: Some(key), at, is_displaced: false };
         self.put(ctx, record.number, restored);
     }
 
@@ -243,7 +246,7 @@ impl OwnRecords {
     pub(crate) fn submit_all(
         &mut self,
         ctx: &mut EventContext,
-        orders: Vec<WriteOrder>,
+        orders: Vec<WriteRequest>,
         last_in_chain: u64,
         quota_bytes: u64,
         rules: RuleSet,
@@ -284,7 +287,7 @@ impl OwnRecords {
             let digest = digest(&topic, &content);
             let at = ctx.now.wall;
             let text = Some((topic, content));
-            self.put(ctx, number, OrderedRecord { text, digest, key, at, is_displaced: false });
+            self.put(ctx, number, RequestedRecord { text, digest, key, at, is_displaced: false });
         }
         Ok(numbers)
     }
@@ -379,7 +382,7 @@ impl OwnRecords {
         if let Some(ordered) = self.records.get(&number)
             && ordered.is_displaced != is_displaced
         {
-            let ordered = OrderedRecord { is_displaced, ..ordered.clone() };
+            let ordered = RequestedRecord { is_displaced, ..ordered.clone() };
             self.put(ctx, number, ordered);
         }
     }
@@ -396,7 +399,7 @@ impl OwnRecords {
             return;
         }
         let digest = digest(&record.topic, &record.content);
-        let recovered = OrderedRecord { text: None, digest, key: None, at, is_displaced: false };
+        let recovered = RequestedRecord { text: None, digest, key: None, at, is_displaced: false };
         ctx.db.put(Table::Outbox, key_of(record.number), &recovered);
         self.recovered_from_chain.insert(record.number, (digest, at));
         self.expire_recovered(ctx);
@@ -454,7 +457,7 @@ impl OwnRecords {
                 let next = self.next_number(in_chain);
                 let displaced = self.remove(ctx, number).expect("it is there");
                 if !displaced.is_expiring() {
-                    self.put(ctx, next, OrderedRecord { is_displaced: false, ..displaced });
+                    self.put(ctx, next, RequestedRecord { is_displaced: false, ..displaced });
                 }
                 if let Some(winner) = winner {
                     self.recover_from_chain(ctx, &winner, sealed_at);
@@ -463,7 +466,8 @@ impl OwnRecords {
                 self.remove(ctx, number);
             } else if record.text.is_some() {
                 // The row stays without its text, to answer a retry with the same idempotency key.
-                let record = OrderedRecord { text: None, at: record.at.max(sealed_at), ..*record };
+                let record =
+                    RequestedRecord { text: None, at: record.at.max(sealed_at), ..*record };
                 self.put(ctx, number, record);
             }
         }
@@ -484,7 +488,7 @@ impl OwnRecords {
         self.records.keys().next_back().copied().unwrap_or(0).max(last) + 1
     }
 
-    fn put(&mut self, ctx: &mut EventContext, number: u64, record: OrderedRecord) {
+    fn put(&mut self, ctx: &mut EventContext, number: u64, record: RequestedRecord) {
         ctx.db.put(Table::Outbox, key_of(number), &record);
         self.numbers_by_idempotency_key.extend(record.key.map(|key| (key, number)));
         self.recovered_from_chain.remove(&number);
@@ -498,7 +502,7 @@ impl OwnRecords {
         self.last_fully_sent_at = None;
     }
 
-    fn remove(&mut self, ctx: &mut EventContext, number: u64) -> Option<OrderedRecord> {
+    fn remove(&mut self, ctx: &mut EventContext, number: u64) -> Option<RequestedRecord> {
         ctx.db.delete(Table::Outbox, key_of(number));
         let record = self.records.remove(&number)?;
         self.unsealed_bytes -= record.unsealed_bytes();
@@ -511,14 +515,14 @@ impl OwnRecords {
 }
 
 /// Whether only its signature in the chain can show that a write repeats this record of ours.
-pub(crate) fn is_known_only_from_chain(db: &dyn Reader, number: u64) -> bool {
+pub(crate) fn is_known_only_from_chain(db: &dyn DbView, number: u64) -> bool {
     let Some(stored) = db.get(Table::Outbox, &key_of(number)) else { return false };
-    tables::parse::<OrderedRecord>(&stored).is_some_and(|record| record.key.is_none())
+    tables::parse::<RequestedRecord>(&stored).is_some_and(|record| record.key.is_none())
 }
 
 /// The height of the block that holds the record of ours with this number, unless it was undone
 /// since.
-pub fn height_of(db: &dyn Reader, number: u64) -> Option<Height> {
+pub fn height_of(db: &dyn DbView, number: u64) -> Option<Height> {
     tables::parse(&db.get(Table::OwnRecords, &key_of(number))?)
 }
 
@@ -576,7 +580,7 @@ mod tests {
         ) -> Result<u64, WriteRefusal> {
             let (topic, content) = ("log".to_owned(), content.to_owned());
             let key = key.map(|key| Hash([key; 32]).into());
-            let order = WriteOrder { topic, content, number, key };
+            let order = WriteRequest { topic, content, number, key };
             self.event(|it, ctx| Ok(it.submit_all(ctx, vec![order], 0, SHARE, RuleSet::V2)?[0]))
         }
 
@@ -662,7 +666,7 @@ mod tests {
     fn lost_record_leaves_no_gap() {
         let mut test = Fixture::new();
         test.event(|it, ctx| {
-            let order = |content: &str| WriteOrder {
+            let order = |content: &str| WriteRequest {
                 topic: String::new(),
                 content: content.to_owned(),
                 number: None,

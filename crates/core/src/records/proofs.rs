@@ -3,7 +3,7 @@
 
 use crate::blocks::history;
 use crate::contract::pruned;
-use crate::contract::tables::{self, Reader};
+use crate::contract::tables::{self, DbView};
 use crate::finality::links;
 use crate::rules::proof::{Membership, Proof, Root, Trusted};
 use crate::types::block::message_leaf;
@@ -20,7 +20,7 @@ use crate::types::tx::Tx;
 /// has adopted. `None` when the message is not there, when no seal covers the block yet, or when
 /// the seals in between are too many or lack their certificates.
 pub fn prove(
-    db: &dyn Reader,
+    db: &dyn DbView,
     network: &Network,
     sealed: &Checkpoint,
     (height, id): (Height, &TxId),
@@ -51,7 +51,7 @@ pub fn prove(
 
 /// The first stored seal that covers a height, among those up to the index `last`.
 pub(crate) fn first_seal_covering(
-    db: &dyn Reader,
+    db: &dyn DbView,
     height: Height,
     last: u64,
 ) -> Option<Checkpoint> {
@@ -71,7 +71,7 @@ pub(crate) fn first_seal_covering(
 
 /// The entry of a member in the registry of a seal, if it has a name there.
 fn membership_proof(
-    db: &dyn Reader,
+    db: &dyn DbView,
     network: &Network,
     seal: &SealRef,
     key: &PublicKey,

@@ -12,7 +12,7 @@
 //! higher number. While we wait, we send a heartbeat in every round, to wake an idle network.
 
 use crate::contract::pruned;
-use crate::contract::tables::{Overlay, Reader, RowKind, Table};
+use crate::contract::tables::{DbView, Overlay, RowKind, Table};
 
 /// Whether the node waits to learn what has become of the records that it signed before its start.
 pub(crate) struct Recovery {
@@ -22,7 +22,7 @@ pub(crate) struct Recovery {
 }
 
 impl Recovery {
-    pub(crate) fn open(db: &dyn Reader) -> Recovery {
+    pub(crate) fn open(db: &dyn DbView) -> Recovery {
         Recovery { is_running: pruned::get::<u64>(db, RowKind::LostRecords, &[]).is_some() }
     }
 

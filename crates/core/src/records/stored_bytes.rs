@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use super::index::RecordIndex;
 use super::own_records;
 use crate::contract::pruned;
-use crate::contract::tables::{self, Reader};
+use crate::contract::tables::{self, DbView};
 use crate::types::clock::Height;
 use crate::types::key::PublicKey;
 use crate::types::tx::Body;
@@ -52,7 +52,7 @@ impl StoredBytes {
     /// Counts a few more blocks, new ones first.
     pub(crate) fn count_next_blocks(
         &mut self,
-        db: &dyn Reader,
+        db: &dyn DbView,
         index: &RecordIndex,
         final_height: Height,
     ) {
@@ -77,7 +77,7 @@ impl StoredBytes {
     }
 
     /// Adds a block's records to their writers' counts, and returns their total size.
-    fn count_block(&mut self, db: &dyn Reader, height: Height) -> u64 {
+    fn count_block(&mut self, db: &dyn DbView, height: Height) -> u64 {
         let block = pruned::block_from(db, height).filter(|block| block.height == height);
         let mut total = 0;
         for tx in block.and_then(|block| tables::body(db, &block)).unwrap_or_default() {

@@ -2,7 +2,7 @@
 
 use super::facts::{Facts, PortFacts};
 use super::health::Reason;
-use crate::contract::discovery::DialFailure;
+use crate::contract::discovery::DialError;
 use crate::contract::status::Status;
 use crate::homes::line::LineState;
 
@@ -42,7 +42,7 @@ pub(super) fn cause_of_silence(facts: &Facts) -> Option<Reason> {
 fn check_ipv6(Facts { status, holder, has_only_ipv6, .. }: &Facts) -> Option<Reason> {
     let hosts =
         status.unreached.iter().flat_map(|member| &member.tried).chain(&status.unreached_peers);
-    let are_all_ipv4 = hosts.clone().any(|host| host.code == DialFailure::NoRoute.code())
+    let are_all_ipv4 = hosts.clone().any(|host| host.code == DialError::NoRoute.code())
         && hosts.filter_map(|host| host.endpoint).all(|endpoint| endpoint.ip.is_ipv4());
     let is_alone = status.peers.dialled + status.peers.accepted == 0;
     let lacks_ipv4 = holder.is_some() && *has_only_ipv6 && is_alone && are_all_ipv4;

@@ -45,7 +45,7 @@ pub use transaction::{
     LeaveTransaction, NETWORK_IS_FULL, RegisterTransaction, Warning, read_registration,
     registration_fee,
 };
-pub(crate) use turnout::KeptCounts;
+pub(crate) use turnout::CachedCounts;
 
 const READER_NOTE: &str = " A node that is only to be a reader needs no registration.";
 
@@ -94,7 +94,7 @@ pub(crate) struct HolderInputs<'a> {
     pub status: &'a Status,
     pub seal: SealRef,
     pub state: &'a SealedState,
-    pub counts: &'a KeptCounts,
+    pub counts: &'a CachedCounts,
     pub presence: &'a Presence,
     /// Whether a voter runs now, which no seal may show yet: it is this node, is connected, or has
     /// sent a heartbeat in this round.

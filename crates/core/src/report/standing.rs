@@ -63,7 +63,7 @@ pub(super) fn describe_loss(facts: &Facts) -> Option<Reason> {
         return None;
     }
 
-    let (what, way_back) = match status.ledger {
+    let (what, recovery_state) = match status.ledger {
         Some(_) => (
             "this node has lost its registration",
             "`hypernode registry explain` shows what the ledger says, and `hypernode members` whether it was voided",
@@ -85,7 +85,7 @@ pub(super) fn describe_loss(facts: &Facts) -> Option<Reason> {
         Standing::Former => (
             "dropped",
             format!(
-                "{what}: it is no member any more, signs nothing, and may be switched off; {way_back}"
+                "{what}: it is no member any more, signs nothing, and may be switched off; {recovery_state}"
             ),
         ),
     };

@@ -18,7 +18,7 @@ use crate::contract::event_context::EventContext;
 use crate::contract::note::Note;
 use crate::contract::pruned::{self, BackfillProgress, Floor, MissingRecords};
 use crate::contract::status::Fetching;
-use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
+use crate::contract::tables::{self, DbView, Overlay, RowKind, Table};
 use crate::p2p::peers::{Lottery, Peer, Peers, answer_ms};
 use crate::records::index::RecordIndex;
 use crate::rules::sealed::Anchor;
@@ -28,7 +28,7 @@ use crate::types::hash::Hash;
 use crate::types::key::PublicKey;
 use crate::types::merkle::Inclusion;
 use crate::types::message::past::{OldBlock, PastQuestion};
-use crate::types::message::{ByeReason, Message};
+use crate::types::message::{ByeReason, PeerMessage};
 use crate::types::network::{Network, Source};
 use crate::types::point::Point;
 
@@ -87,7 +87,7 @@ pub(crate) enum PageOutcome {
 
 impl Backfill {
     /// Resumes from the progress that is stored in the database.
-    pub(crate) fn open(network: &Network, db: &dyn Reader) -> Backfill {
+    pub(crate) fn open(network: &Network, db: &dyn DbView) -> Backfill {
         let answer_ms = answer_ms(network.clock.slot_ms);
         Backfill {
             answer_timeout_ms: answer_ms,
@@ -105,7 +105,7 @@ impl Backfill {
     }
 
     /// Sets whether this is an archive node, which fetches all old blocks.
-    pub(crate) fn set_archive(&mut self, is_archive: bool, db: &dyn Reader) {
+    pub(crate) fn set_archive(&mut self, is_archive: bool, db: &dyn DbView) {
         if is_archive == self.archive_progress.is_some() {
             return;
         }
@@ -287,7 +287,7 @@ impl Backfill {
         let request = FIRST_REQUEST_ID + self.request_count;
         let BlockRange { from, until, with_recordless_blocks: all } = range;
         let question = PastQuestion::Blocks { from, until, size: sealed.height.0, all };
-        ctx.out.send(source.peer, Message::WantPast { request, question });
+        ctx.out.send(source.peer, PeerMessage::WantPast { request, question });
         self.pending_request = Some((request, *sealed));
         self.next_request_at = now.plus(self.answer_timeout_ms);
     }

@@ -10,7 +10,7 @@ use std::iter::once;
 use super::old_blocks;
 use crate::blocks::history;
 use crate::contract::pruned;
-use crate::contract::tables::{self, Overlay, Reader, StoredSeal, Table};
+use crate::contract::tables::{self, DbView, Overlay, StoredSeal, Table};
 use crate::rules::quorum::Electorate;
 use crate::rules::sealed::{Anchor, SealedState};
 use crate::types::block::genesis;
@@ -34,7 +34,7 @@ pub(crate) struct PendingSyncBase {
 }
 
 /// Reads the base of an adopted seal. `None` if it needs too many seals, or right after a jump.
-pub(crate) fn read_base(db: &dyn Reader, network: &Network, seal: &Checkpoint) -> Option<Base> {
+pub(crate) fn read_base(db: &dyn DbView, network: &Network, seal: &Checkpoint) -> Option<Base> {
     let sealed = tables::header(db, &seal.point())?;
     let anchor_index = sealed.anchor.index;
 
@@ -243,7 +243,7 @@ impl PendingSyncBase {
     }
 
     /// Whether the base's checkpoints equal our stored seals, up to the index `up_to`.
-    pub(crate) fn matches_stored_seals(&self, db: &dyn Reader, up_to: u64) -> bool {
+    pub(crate) fn matches_stored_seals(&self, db: &dyn DbView, up_to: u64) -> bool {
         let mut shared = self.base.checkpoints().filter(|checkpoint| checkpoint.index <= up_to);
         shared.all(|checkpoint| {
             tables::seal(db, checkpoint.index).is_none_or(|held| held.checkpoint() == checkpoint)

@@ -12,7 +12,7 @@ use super::sweep::{
 use crate::blocks::history;
 use crate::contract::pruned::{self, PruneProgress};
 use crate::contract::snapshot;
-use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
+use crate::contract::tables::{self, DbView, Overlay, RowKind, Table};
 use crate::records::filter::Filter;
 use crate::records::index::RecordIndex;
 use crate::types::clock::Height;
@@ -32,7 +32,7 @@ pub(super) struct SnapshottedBlockPruner {
 
 impl SnapshottedBlockPruner {
     /// Starts a pass that uses only the snapshots agreed before the round of `limit`.
-    pub(crate) fn new(db: &dyn Reader, limit: PruneLimit) -> SnapshottedBlockPruner {
+    pub(crate) fn new(db: &dyn DbView, limit: PruneLimit) -> SnapshottedBlockPruner {
         let swept = pruned::get::<PruneProgress>(db, RowKind::PruneProgress, &[])
             .unwrap_or_default()
             .height;
@@ -135,6 +135,6 @@ pub(super) fn delete_block_and_proof(db: &mut Overlay, point: &Point) {
 }
 
 /// The index of the seal that the block at this height names.
-fn named_seal_index(db: &dyn Reader, height: Height) -> Option<u64> {
+fn named_seal_index(db: &dyn DbView, height: Height) -> Option<u64> {
     Some(pruned::header_at(db, height)?.header.header.seal.index)
 }

@@ -20,16 +20,16 @@ use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::pruned::{self, MissingRecords, PruneProgress, WriterFetchProgress};
 use crate::contract::snapshot;
-use crate::contract::tables::{self, Overlay, Reader, RowKind};
+use crate::contract::tables::{self, DbView, Overlay, RowKind};
 use crate::p2p::peers::Peers;
 use crate::records::filter::is_program_topic;
 use crate::records::index::RecordIndex;
 use crate::records::own_records;
-use crate::rules::quorum::is_two_thirds;
+use crate::rules::quorum::exceeds_two_thirds;
 use crate::rules::sealed::Anchor;
 use crate::types::clock::{Height, Monotonic};
 use crate::types::key::PublicKey;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::message::past::PastQuestion;
 use crate::types::tx::{Body, Tx};
 
@@ -119,7 +119,7 @@ impl Evictor {
             return;
         };
 
-        let goes_on = if is_two_thirds(pass.confirmed_weight, pass.total_weight) {
+        let goes_on = if exceeds_two_thirds(pass.confirmed_weight, pass.total_weight) {
             pass.evict_next_blocks(&mut ctx.db, sealed, own)
         } else {
             !pass.unanswered.is_empty() && now < pass.answers_expected_by
@@ -152,7 +152,7 @@ impl Evictor {
             }
         }
         let total_weight = voters.iter().map(|voter| u64::from(voter.weight)).sum();
-        if !is_two_thirds(unanswered.values().sum(), total_weight) {
+        if !exceeds_two_thirds(unanswered.values().sum(), total_weight) {
             return None;
         }
 
@@ -163,7 +163,7 @@ impl Evictor {
             PastQuestion::Blocks { from: end.next(), until: end, size: end.0, all: false };
         ctx.out.broadcast(
             unanswered.keys().copied().collect(),
-            Message::WantPast { request, question },
+            PeerMessage::WantPast { request, question },
         );
 
         let answers_expected_by = ctx.now.mono.plus(RETRY_MS);
@@ -211,7 +211,7 @@ impl Pass {
 
 /// Whether this node or one of its programs may have to read a message again.
 fn is_needed(
-    db: &dyn Reader,
+    db: &dyn DbView,
     tx: &Tx,
     height: Height,
     covered: &SnapshotHeights,

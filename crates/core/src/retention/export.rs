@@ -6,7 +6,7 @@ use super::{base, extent};
 use crate::blocks::history;
 use crate::contract::pruned::{self, Floor};
 use crate::contract::snapshot::Snapshot;
-use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
+use crate::contract::tables::{self, DbView, Overlay, RowKind, Table};
 use crate::finality::certificates::voters_after;
 use crate::finality::links;
 use crate::records::holders;
@@ -49,7 +49,7 @@ pub type Sink<'a> = dyn FnMut(Item, Height) -> bool + 'a;
 
 /// A database that can be exported.
 pub struct Export<'a> {
-    db: &'a dyn Reader,
+    db: &'a dyn DbView,
     network: &'a Network,
     floor: Floor,
     sealed: Checkpoint,
@@ -57,7 +57,7 @@ pub struct Export<'a> {
 
 impl<'a> Export<'a> {
     /// Prepares an export up to the newest adopted round seal. Fails if older records are missing.
-    pub fn new(db: &'a dyn Reader, network: &'a Network) -> Result<Export<'a>, ExportError> {
+    pub fn new(db: &'a dyn DbView, network: &'a Network) -> Result<Export<'a>, ExportError> {
         let sealed = match db.last(Table::States) {
             Some((key, _)) => {
                 let bytes = db.get(Table::Seals, &key).ok_or(ExportError::Damaged)?;
@@ -283,7 +283,7 @@ impl<'a> Export<'a> {
 
 /// What only this node knows: records and votes that wait, duties, evidence, a halt, addresses, and
 /// whom it watches.
-pub fn private(db: &dyn Reader) -> impl Iterator<Item = Item> {
+pub fn private(db: &dyn DbView) -> impl Iterator<Item = Item> {
     (0..).zip(NODE_LOCAL_TABLES).flat_map(move |(position, table)| {
         let from =
             if table == Table::OwnRecords { RowKind::Invitation.key(&[]) } else { Vec::new() };

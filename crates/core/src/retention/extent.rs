@@ -6,7 +6,7 @@ use super::item::{ExportPiece, Item};
 use super::{calls, old_blocks};
 use crate::contract::pruned::{self, BackfillProgress, Floor, PruneProgress};
 use crate::contract::snapshot::{self, Snapshot};
-use crate::contract::tables::{Reader, RowKind};
+use crate::contract::tables::{DbView, RowKind};
 use crate::types::clock::Height;
 use crate::types::key::PublicKey;
 
@@ -26,7 +26,7 @@ pub struct StoredHistoryExtent {
 
 impl StoredHistoryExtent {
     /// The extent of a database as the reader shows it.
-    pub fn of(db: &dyn Reader) -> StoredHistoryExtent {
+    pub fn of(db: &dyn DbView) -> StoredHistoryExtent {
         StoredHistoryExtent {
             floor: Floor::of(db),
             prune_progress: pruned::get(db, RowKind::PruneProgress, &[]),
@@ -38,7 +38,7 @@ impl StoredHistoryExtent {
 }
 
 /// The newest agreed snapshot of each topic.
-pub fn newest_snapshots(db: &dyn Reader) -> Vec<Snapshot> {
+pub fn newest_snapshots(db: &dyn DbView) -> Vec<Snapshot> {
     snapshot::newest_per_topic(db).collect()
 }
 

@@ -21,7 +21,7 @@ use crate::blocks::history;
 use crate::contract::event::Outbox;
 use crate::contract::event_context::{EventContext, SignatureBudget};
 use crate::contract::pruned::{self, Floor};
-use crate::contract::tables::{self, Batch, Overlay, Reader, RowKind, Table};
+use crate::contract::tables::{self, Batch, DbView, Overlay, RowKind, Table};
 use crate::finality::certificates::{AddSealResult, Certificates};
 use crate::records::index::RecordIndex;
 use crate::records::own_records::OwnRecords;
@@ -95,7 +95,7 @@ enum HeadImportStage {
 
 impl Import {
     /// Starts an import. `own` is the key of the node that will use the database, if known.
-    pub fn new(network: Rc<Network>, own: Option<PublicKey>, db: &dyn Reader) -> Import {
+    pub fn new(network: Rc<Network>, own: Option<PublicKey>, db: &dyn DbView) -> Import {
         Import {
             verifier: Verifier::default(),
             own_key_and_records: own.map(|key| (key, OwnRecords::open(db))),
@@ -121,7 +121,7 @@ impl Import {
     /// Checks the next items. The batch must be written before the next call.
     pub fn take(
         &mut self,
-        db: &dyn Reader,
+        db: &dyn DbView,
         now: Now,
         items: impl IntoIterator<Item = Item>,
     ) -> Result<Batch, ImportError> {
@@ -168,7 +168,7 @@ impl Import {
 
     /// Prunes some of what was taken, so that a long history fits on a small machine. It keeps
     /// `keep_ms` before the round `newest`. `None` when there is no more to prune.
-    pub fn prune(&self, db: &dyn Reader, newest: Round, keep_ms: u64) -> Option<Batch> {
+    pub fn prune(&self, db: &dyn DbView, newest: Round, keep_ms: u64) -> Option<Batch> {
         let limit = PruneLimit::new(db, &self.network, newest, self.anchor_seal_index, keep_ms);
         if !matches!(self.head, HeadImportStage::Awaited) {
             return None;

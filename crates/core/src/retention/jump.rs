@@ -23,7 +23,7 @@ use crate::contract::event::PeerId;
 use crate::contract::event_context::{EventContext, SignatureConsumer};
 use crate::contract::note::Note;
 use crate::contract::status::JumpState;
-use crate::contract::tables::Reader;
+use crate::contract::tables::DbView;
 use crate::finality::links;
 use crate::p2p::peers::{Lottery, Peer, Peers, answer_ms};
 use crate::rules::beats::Beats;
@@ -31,12 +31,12 @@ use crate::rules::proof::{SignedSeal, Trusted};
 use crate::types::clock::{Monotonic, Now};
 use crate::types::key::{PublicKey, Verifier};
 use crate::types::message::past::{PastAnswer, PastQuestion};
-use crate::types::message::{ByeReason, Message};
+use crate::types::message::{ByeReason, PeerMessage};
 use crate::types::network::Network;
 
 use download::BaseDownload;
 pub(crate) use landing::VerifiedJump;
-use search::{SealChainSearch, SearchFailure, SearchStep};
+use search::{SealChainSearch, SearchStep, SeekError};
 use trigger::{JumpCause, JumpTrigger};
 
 /// Peers asked in one attempt: first those that we have dialled, then members.
@@ -213,7 +213,7 @@ impl Jump {
         now: Monotonic,
         from: PeerId,
         request: u32,
-        message: &Message,
+        message: &PeerMessage,
         peers: &mut Peers,
     ) -> bool {
         let Some(mut attempt) = self.attempt.take_if(|attempt| attempt.awaits(from, request))
@@ -222,11 +222,12 @@ impl Jump {
         };
         attempt.pending_requests.remove(&from);
 
-        let past = if let Message::Past { answer, .. } = message { Some(&**answer) } else { None };
+        let past =
+            if let PeerMessage::Past { answer, .. } = message { Some(&**answer) } else { None };
         let is_good = match (&mut attempt.download, attempt.searches.get_mut(&from)) {
             (Some((_, download)), _) => match (past, message) {
                 (Some(PastAnswer::Base(base)), _) => download.on_base(base, &self.network),
-                (_, Message::State { bytes_total, bytes, .. }) => {
+                (_, PeerMessage::State { bytes_total, bytes, .. }) => {
                     download.on_state_part(*bytes_total, bytes)
                 }
                 (_, _) => false,
@@ -310,7 +311,7 @@ impl Jump {
                 Ok(SearchStep::Link(from)) => {
                     let question = PastQuestion::Link { from };
                     self.send_request(ctx, attempt, peer, |request| {
-                        Some(Message::WantPast { request, question })
+                        Some(PeerMessage::WantPast { request, question })
                     });
                 }
                 Ok(SearchStep::Yield) => self.due = Some(now),
@@ -321,7 +322,7 @@ impl Jump {
                 }
                 Err(failure) => {
                     self.drop_failed_peer(attempt, peers, peer, now, DOUBLINGS_FOR_BAD_ANSWER);
-                    if let SearchFailure::Invalid { checked_signatures } = failure {
+                    if let SeekError::Invalid { checked_signatures } = failure {
                         ctx.budget.note_wasted(peer, checked_signatures);
                         peers.ban(ctx, peer, ByeReason::Invalid);
                     }
@@ -467,7 +468,7 @@ impl Jump {
         ctx: &mut EventContext,
         attempt: &mut JumpAttempt,
         peer: PeerId,
-        question: impl FnOnce(u32) -> Option<Message>,
+        question: impl FnOnce(u32) -> Option<PeerMessage>,
     ) -> bool {
         self.request_count = (self.request_count + 1) % (FIRST_REQUEST_ID / 2);
         let request = FIRST_REQUEST_ID + self.request_count;
@@ -503,7 +504,7 @@ impl Jump {
 }
 
 /// The newest seal whose voters we know and trust: our own, or what the network file says.
-fn trusted_root(db: &dyn Reader, chain: &Chain) -> Trusted {
+fn trusted_root(db: &dyn DbView, chain: &Chain) -> Trusted {
     let network = chain.network();
     let sealed = chain.sealed();
     let listed = Trusted::start(network);

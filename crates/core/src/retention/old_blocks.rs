@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::blocks::history;
 use crate::contract::pruned;
-use crate::contract::tables::{self, MainRecord, Overlay, Reader, RowKind, StoredHeader, Table};
+use crate::contract::tables::{self, DbView, MainRecord, Overlay, RowKind, StoredHeader, Table};
 use crate::rules::state::Undo;
 use crate::rules::validity::check_size;
 use crate::rules::written::record_number;
@@ -26,7 +26,7 @@ pub(crate) struct BlockReader {
 
 impl BlockReader {
     /// Reads a stored block, without its Merkle path or the registry of its writers.
-    pub(crate) fn read(&mut self, db: &dyn Reader, point: &Point) -> Option<OldBlock> {
+    pub(crate) fn read(&mut self, db: &dyn DbView, point: &Point) -> Option<OldBlock> {
         let StoredHeader { header, weight, anchor } = tables::header(db, point)?;
         let messages = tables::body(db, point)?;
         Some(OldBlock { header, messages, weight, anchor, path: None, named: None, registry: None })
@@ -35,7 +35,7 @@ impl BlockReader {
     /// Adds what a proof needs to show the names of the block's writers.
     pub(crate) fn attach_seal_and_registry(
         &mut self,
-        db: &dyn Reader,
+        db: &dyn DbView,
         network: &Network,
         block: &mut OldBlock,
     ) -> Option<()> {

@@ -24,7 +24,7 @@ pub enum Keep {
 
 /// How much room the database has left.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Room {
+pub enum DiskPressure {
     #[default]
     Ample,
     /// The database fills half of its memory map.
@@ -39,17 +39,17 @@ pub enum Room {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Retention {
     pub keep: Keep,
-    pub room: Room,
+    pub room: DiskPressure,
 }
 
 impl Retention {
     /// For how long blocks are kept at present. `None` if none are pruned.
     pub fn keep_ms(&self) -> Option<u64> {
         match (self.keep, self.room) {
-            (Keep::All, _) | (Keep::Auto, Room::Ample) => None,
+            (Keep::All, _) | (Keep::Auto, DiskPressure::Ample) => None,
             (Keep::For(ms), _) => Some(ms),
-            (Keep::Auto, Room::Low | Room::Short) => Some(DEFAULT_KEEP_MS),
-            (Keep::Auto, Room::Exhausted) => Some(DAY_MS),
+            (Keep::Auto, DiskPressure::Low | DiskPressure::Short) => Some(DEFAULT_KEEP_MS),
+            (Keep::Auto, DiskPressure::Exhausted) => Some(DAY_MS),
         }
     }
 

@@ -4,13 +4,13 @@
 //! it keeps only the last rounds, since the alternative is to refuse writes.
 
 use super::calls::SnapshottedBlockPruner;
-use super::policy::{Keep, Retention, Room};
+use super::policy::{DiskPressure, Keep, Retention};
 use super::sweep::{self, PruneLimit, PruneStepOutcome};
 use crate::blocks::chain::Chain;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Note;
 use crate::contract::pruned::{self, Floor};
-use crate::contract::tables::Reader;
+use crate::contract::tables::DbView;
 use crate::records::index::RecordIndex;
 use crate::types::clock::Monotonic;
 
@@ -129,9 +129,9 @@ impl Pruner {
     }
 
     /// Begins a pass, and returns its limit and the floor before it.
-    fn begin_pass(&mut self, db: &dyn Reader, chain: &Chain) -> (PruneLimit, Floor) {
+    fn begin_pass(&mut self, db: &dyn DbView, chain: &Chain) -> (PruneLimit, Floor) {
         self.snapshotted_blocks = None;
-        if self.retention == (Retention { keep: Keep::Auto, room: Room::Exhausted }) {
+        if self.retention == (Retention { keep: Keep::Auto, room: DiskPressure::Exhausted }) {
             self.passes_while_exhausted = self.passes_while_exhausted.saturating_add(1);
         }
 

@@ -5,7 +5,7 @@ use super::base;
 use super::old_blocks::{BlockReader, has_records};
 use crate::blocks::history;
 use crate::contract::pruned::{self, Floor};
-use crate::contract::tables::{self, Reader};
+use crate::contract::tables::{self, DbView};
 use crate::finality::links;
 use crate::records::index::RecordIndex;
 use crate::types::checkpoint::Checkpoint;
@@ -22,7 +22,7 @@ const MERKLE_PATHS_PER_PAGE_MAX: usize = 32;
 
 /// The data from which requests for links, bases and old blocks are answered.
 pub(crate) struct HistoryServer<'a> {
-    pub db: &'a dyn Reader,
+    pub db: &'a dyn DbView,
     pub network: &'a Network,
     /// The newest adopted seal.
     pub sealed: &'a Checkpoint,

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::blocks::history;
 use crate::contract::pruned::{self, Floor, PruneProgress};
-use crate::contract::tables::{self, Overlay, Reader, RowKind, StoredHeader, StoredSeal, Table};
+use crate::contract::tables::{self, DbView, Overlay, RowKind, StoredHeader, StoredSeal, Table};
 use crate::finality::certificates::voters_after;
 use crate::finality::links;
 use crate::rules::proof::SignedSeal;
@@ -50,7 +50,7 @@ impl PruneLimit {
     ///
     /// Age counts from a sealed round, so a wrong clock prunes nothing.
     pub(crate) fn new(
-        db: &dyn Reader,
+        db: &dyn DbView,
         network: &Network,
         newest: Round,
         anchor: u64,
@@ -70,7 +70,7 @@ impl PruneLimit {
     }
 
     /// Keeps only what a node needs to go on: the blocks from the seal `anchor` on.
-    pub(crate) fn minimal(db: &dyn Reader, newest: Round, anchor: u64) -> PruneLimit {
+    pub(crate) fn minimal(db: &dyn DbView, newest: Round, anchor: u64) -> PruneLimit {
         let height = tables::seal(db, anchor).map_or(Height(0), |seal| seal.checkpoint().height);
         PruneLimit { round: Round(newest.0.saturating_sub(1)), height }
     }

@@ -23,7 +23,7 @@ use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
 
-use crate::rules::quorum::is_two_thirds;
+use crate::rules::quorum::exceeds_two_thirds;
 use crate::types::address::Address;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered, Voter};
 use crate::types::clock::{DAY_MS, Round};
@@ -146,7 +146,7 @@ pub fn decide(
 
     let tallies = tally(&ballots, voters, &before, network).into_iter();
     let passed = tallies
-        .filter(|tally| is_two_thirds(tally.weight, tally.total))
+        .filter(|tally| exceeds_two_thirds(tally.weight, tally.total))
         .map(|tally| tally.decision);
     let rules = RuleSet::from_settings(&before.later_parameters);
     let (mut settings, others): (Vec<Decision>, Vec<Decision>) = passed.partition(|decision| {

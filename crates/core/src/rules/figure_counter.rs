@@ -16,7 +16,7 @@ use crate::types::tx::{Body, Tx};
 
 /// Updates the members' performance figures with each block since the last seal.
 #[derive(Debug, Clone)]
-pub(crate) struct MemberStatsCounter {
+pub(crate) struct FigureCounter {
     rounds_counted: u64,
     /// Sorted by address. A tree would take twice the memory.
     members: Vec<MemberFigures>,
@@ -27,10 +27,10 @@ pub(crate) struct MemberStatsCounter {
     test_reports: Option<RoundTestReports>,
 }
 
-impl MemberStatsCounter {
+impl FigureCounter {
     /// Starts from the figures of the last seal, whose block is of `round`.
-    pub(crate) fn new(last: &Figures, round: Round) -> MemberStatsCounter {
-        MemberStatsCounter {
+    pub(crate) fn new(last: &Figures, round: Round) -> FigureCounter {
+        FigureCounter {
             rounds_counted: last.rounds,
             members: last.members.clone(),
             round,

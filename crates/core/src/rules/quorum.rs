@@ -81,7 +81,7 @@ impl Electorate {
 
     /// Whether this weight is more than two thirds.
     pub fn is_quorum(&self, weight: u64) -> bool {
-        is_two_thirds(weight, self.total_weight)
+        exceeds_two_thirds(weight, self.total_weight)
     }
 
     /// Whether this weight is more than one third. Then at least one honest voter is among those
@@ -178,6 +178,6 @@ impl Electorate {
 }
 
 /// Whether a weight is more than two thirds of another.
-pub fn is_two_thirds(weight: u64, of: u64) -> bool {
+pub fn exceeds_two_thirds(weight: u64, of: u64) -> bool {
     3 * weight > 2 * of
 }

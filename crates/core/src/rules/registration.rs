@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use crate::types::address::Address;
 use crate::types::endpoint::Endpoint;
 use crate::types::network::Network;
-use crate::types::pow::{AddressForms, DATA_MAX, Order, PowAddress};
+use crate::types::pow::{AddressForms, DATA_MAX, PowAddress, RegistryRequest};
 
 /// Whether a row succeeded, or which check failed first. Each has a stable code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -129,13 +129,13 @@ impl fmt::Display for Verdict {
 
 impl Registration {
     /// Reads a row that registers a masternode, on a network that takes hex addresses only.
-    pub fn read(order: &Order, terms: &Terms) -> Result<Registration, Verdict> {
+    pub fn read(order: &RegistryRequest, terms: &Terms) -> Result<Registration, Verdict> {
         Registration::read_with(order, terms, AddressForms::Hex)
     }
 
     /// Reads a row that registers a masternode. The sender becomes its owner.
     pub fn read_with(
-        order: &Order,
+        order: &RegistryRequest,
         terms: &Terms,
         forms: AddressForms,
     ) -> Result<Registration, Verdict> {
@@ -144,7 +144,7 @@ impl Registration {
 
     /// Like [`Registration::read_with`], for either rule about IPs.
     pub(crate) fn read_by_rule(
-        order: &Order,
+        order: &RegistryRequest,
         terms: &Terms,
         forms: AddressForms,
         rule: IpRule,
@@ -163,7 +163,7 @@ impl Registration {
     }
 
     /// The texts of the owner's address and of the reward address in a row.
-    pub(crate) fn address_texts(order: &Order) -> impl Iterator<Item = &str> {
+    pub(crate) fn address_texts(order: &RegistryRequest) -> impl Iterator<Item = &str> {
         let reward = RawRegistrationFields::split(&order.data, IpRule::Hint)
             .and_then(|data| data.options.get("reward").copied());
         [order.sender.as_str()].into_iter().chain(reward)
@@ -192,12 +192,15 @@ pub struct Removal<'a> {
 
 impl<'a> Removal<'a> {
     /// Reads a row that unregisters.
-    pub fn read(order: &'a Order) -> Result<Removal<'a>, Verdict> {
+    pub fn read(order: &'a RegistryRequest) -> Result<Removal<'a>, Verdict> {
         Removal::read_by_rule(order, IpRule::Unique)
     }
 
     /// Like [`Removal::read`], for either rule about IPs.
-    pub(crate) fn read_by_rule(order: &'a Order, rule: IpRule) -> Result<Removal<'a>, Verdict> {
+    pub(crate) fn read_by_rule(
+        order: &'a RegistryRequest,
+        rule: IpRule,
+    ) -> Result<Removal<'a>, Verdict> {
         let data = RawRegistrationFields::split(&order.data, rule).ok_or(Verdict::BadData)?;
         data.check_source(&order.sender)?;
         let reason = data.options.get("reason").copied();
@@ -297,7 +300,7 @@ fn parse_port(text: &str) -> Option<u16> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::pow::OrderKind;
+    use crate::types::pow::RegistryRequestKind;
 
     const OWNER: &str = "8e3f9ecacda19f7f7b5953593781a1961e672b8244ab01f13a6d11ed";
     const ADDRESS: &str = "BSr4oBftynAV5ZdmdhMZPLR5NyV3A27gq1";
@@ -305,7 +308,8 @@ mod tests {
 
     fn read(data: &str, terms: &Terms) -> Result<Registration, Verdict> {
         let (sender, data) = (OWNER.to_owned(), data.to_owned());
-        let order = Order { height: 1, sender, kind: OrderKind::Register, data };
+        let order =
+            RegistryRequest { height: 1, sender, kind: RegistryRequestKind::Register, data };
         Registration::read(&order, terms)
     }
 
@@ -355,7 +359,8 @@ mod tests {
             ("203.0.113.1:0:", "bad_port", "bad_port"),
         ] {
             let (sender, data) = (OWNER.to_owned(), format!("{start}{ADDRESS}"));
-            let order = Order { height: 1, sender, kind: OrderKind::Register, data };
+            let order =
+                RegistryRequest { height: 1, sender, kind: RegistryRequestKind::Register, data };
             let results = [IpRule::Hint, IpRule::Unique].map(|rule| {
                 Registration::read_by_rule(&order, &MAIN, AddressForms::Hex, rule)
                     .map_or_else(|it| it.code().to_owned(), |it| it.endpoint.to_string())

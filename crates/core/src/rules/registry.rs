@@ -26,7 +26,9 @@ use crate::types::address::Address;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered};
 use crate::types::network::{DEFAULT_COLLATERAL, Network};
 use crate::types::pow::coin::{Coin, hash_preimage};
-use crate::types::pow::{AddressForms, COIN, Order, OrderKind, PowAddress, PowBlock};
+use crate::types::pow::{
+    AddressForms, COIN, PowAddress, PowBlock, RegistryRequest, RegistryRequestKind,
+};
 
 /// The default of [`Network::collateral`]: the coins to hold for each unit of weight.
 pub const COLLATERAL: i128 = DEFAULT_COLLATERAL as i128;
@@ -120,7 +122,7 @@ impl Scope {
 
     /// Whether a row may register or remove anybody. Rows below the first height may not, nor may
     /// mirror rows, whose heights are negative.
-    fn includes(&self, order: &Order) -> bool {
+    fn includes(&self, order: &RegistryRequest) -> bool {
         u64::try_from(order.height).is_ok_and(|height| height >= self.first_height)
     }
 }
@@ -316,8 +318,8 @@ impl Registry {
                 continue;
             }
             let result = match order.kind {
-                OrderKind::Register => self.register(order, block.height),
-                OrderKind::Unregister => self.unregister(order),
+                RegistryRequestKind::Register => self.register(order, block.height),
+                RegistryRequestKind::Unregister => self.unregister(order),
             };
             match result {
                 Ok(change) => {
@@ -331,7 +333,7 @@ impl Registry {
     }
 
     /// The rows of a block for which `apply` returns a verdict, in the same order.
-    pub fn orders<'a>(&'a self, block: &'a PowBlock) -> impl Iterator<Item = &'a Order> {
+    pub fn orders<'a>(&'a self, block: &'a PowBlock) -> impl Iterator<Item = &'a RegistryRequest> {
         let orders = block.rows.iter().filter_map(|row| row.order.as_deref());
         orders.filter(|order| self.scope.includes(order))
     }
@@ -350,11 +352,14 @@ impl Registry {
     }
 
     /// Reads a row that registers a masternode, by the rules of this registry's network.
-    pub(crate) fn read_registration(&self, order: &Order) -> Result<Registration, Verdict> {
+    pub(crate) fn read_registration(
+        &self,
+        order: &RegistryRequest,
+    ) -> Result<Registration, Verdict> {
         Registration::read_by_rule(order, &self.scope.terms, self.address_forms, self.ip_rule)
     }
 
-    fn register(&mut self, order: &Order, height: u64) -> Result<Change, Verdict> {
+    fn register(&mut self, order: &RegistryRequest, height: u64) -> Result<Change, Verdict> {
         let registration = self.read_registration(order)?;
         let weight = self.judge(&registration)?;
         let Registration { owner, endpoint, address, reward } = registration;
@@ -387,7 +392,7 @@ impl Registry {
         Ok(Change::Added(entry))
     }
 
-    fn unregister(&mut self, order: &Order) -> Result<Change, Verdict> {
+    fn unregister(&mut self, order: &RegistryRequest) -> Result<Change, Verdict> {
         let removal = Removal::read_by_rule(order, self.ip_rule)?;
         let sender = self.address_forms.read(&order.sender);
 

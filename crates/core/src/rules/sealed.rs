@@ -46,7 +46,7 @@ pub const STATE_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// A member that was heard lately. The registry knows only addresses, which are hashes: the public
 /// key comes from the member's blocks and messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Heard {
+pub struct SeenMember {
     pub address: Address,
     pub public_key: PublicKey,
     /// Round of the last block in which it was heard (§6). Founders begin with the round before the
@@ -104,7 +104,7 @@ pub struct SealedState {
     pub later_parameters: Vec<Setting>,
     /// Members heard since the oldest of the `full_seals`; while these are fewer than
     /// `voting_rounds`, all that were ever heard. Sorted by address.
-    pub heard: Vec<Heard>,
+    pub heard: Vec<SeenMember>,
     /// Members that were heard in this round or later are active, which means that they draw
     /// tickets.
     pub active_since: Round,
@@ -213,12 +213,12 @@ impl SealedState {
     }
 
     /// The members that take part in the draw of jurors, sorted by address.
-    pub fn active(&self) -> impl Iterator<Item = &Heard> {
+    pub fn active(&self) -> impl Iterator<Item = &SeenMember> {
         self.heard.iter().filter(|entry| entry.last_round >= self.active_since)
     }
 
     /// The active member of an address.
-    pub fn active_at(&self, address: &Address) -> Option<&Heard> {
+    pub fn active_at(&self, address: &Address) -> Option<&SeenMember> {
         let at = self.heard.binary_search_by(|entry| entry.address.cmp(address)).ok()?;
         self.heard.get(at).filter(|entry| entry.last_round >= self.active_since)
     }
@@ -307,7 +307,7 @@ impl SealedState {
             self.reset_beats_and_pace();
         }
 
-        let heard = voters.iter().map(|voter| Heard {
+        let heard = voters.iter().map(|voter| SeenMember {
             address: network.address_of(&voter.public_key),
             public_key: voter.public_key,
             last_round: self.round,
@@ -460,7 +460,7 @@ pub(crate) fn genesis_state(network: &Network) -> SealedState {
         later_parameters: network.later_parameters_at_genesis(),
         heard: founders
             .iter()
-            .map(|(address, founder)| Heard {
+            .map(|(address, founder)| SeenMember {
                 address: *address,
                 public_key: founder.public_key,
                 last_round: round,

@@ -45,11 +45,11 @@ use std::rc::Rc;
 use crate::rules::beacon::Beacon;
 use crate::rules::beats::{Beats, BlockBeats};
 use crate::rules::decisions::{self, Ballot, Ballots, Decided};
-use crate::rules::figure_counter::MemberStatsCounter;
+use crate::rules::figure_counter::FigureCounter;
 use crate::rules::figures::Figures;
 use crate::rules::heard::EarlierSeals;
 use crate::rules::plan::Plan;
-use crate::rules::sealed::{Anchor, Commitment, Heard, Penalty, SealedState, Writer};
+use crate::rules::sealed::{Anchor, Commitment, Penalty, SealedState, SeenMember, Writer};
 use crate::rules::state::{EVIDENCE_AGE_MAX, commitment_of, is_within_evidence_age};
 use crate::rules::voters::{Election, has_quorum};
 use crate::types::address::Address;
@@ -100,7 +100,7 @@ pub struct SealedStateBuilder {
     ballots: Ballots,
     /// The number of the last record of each member that has written one.
     last_record_numbers: BTreeMap<PublicKey, u64>,
-    figures: MemberStatsCounter,
+    figures: FigureCounter,
 }
 
 impl SealedStateBuilder {
@@ -141,7 +141,7 @@ impl SealedStateBuilder {
                 .iter()
                 .map(|writer| (writer.public_key, writer.last))
                 .collect(),
-            figures: MemberStatsCounter::new(&state.figures, state.round),
+            figures: FigureCounter::new(&state.figures, state.round),
             previous_seal: before,
         }
     }
@@ -399,16 +399,16 @@ impl SealedStateBuilder {
     }
 
     /// The members that the last seal lists as heard, updated with those heard since.
-    fn last_heard_by_member(&self, network: &Network) -> BTreeMap<Address, Heard> {
+    fn last_heard_by_member(&self, network: &Network) -> BTreeMap<Address, SeenMember> {
         let mut newcomers = self.last_seen_rounds.clone();
         let known = self.previous_seal.state.heard.iter().map(|entry| {
             let last_round = newcomers.remove(&entry.public_key).unwrap_or(entry.last_round);
-            (entry.address, Heard { last_round, ..*entry })
+            (entry.address, SeenMember { last_round, ..*entry })
         });
-        let mut heard: BTreeMap<Address, Heard> = known.collect();
+        let mut heard: BTreeMap<Address, SeenMember> = known.collect();
         for (public_key, last_round) in newcomers {
             let address = network.address_of(&public_key);
-            heard.insert(address, Heard { address, public_key, last_round });
+            heard.insert(address, SeenMember { address, public_key, last_round });
         }
         heard
     }

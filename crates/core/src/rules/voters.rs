@@ -18,7 +18,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::rules::quorum::is_two_thirds;
+use crate::rules::quorum::exceeds_two_thirds;
 use crate::rules::sealed::SealedState;
 use crate::types::address::Address;
 use crate::types::checkpoint::{Registered, Voter};
@@ -162,7 +162,7 @@ fn heard_key(state: &SealedState, address: &Address) -> Option<PublicKey> {
 /// Whether the voters that pass `counts` have more than two thirds of the weight.
 pub(crate) fn has_quorum(voters: &[Voter], counts: impl Fn(&PublicKey) -> bool) -> bool {
     let counted = voters.iter().filter(|voter| counts(&voter.public_key));
-    is_two_thirds(counted.map(weight).sum(), voters.iter().map(weight).sum())
+    exceeds_two_thirds(counted.map(weight).sum(), voters.iter().map(weight).sum())
 }
 
 fn weight(voter: &Voter) -> u64 {

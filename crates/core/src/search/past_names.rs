@@ -1,6 +1,6 @@
 //! What the writers and forgers of old blocks are called.
 
-use crate::contract::tables::{Reader, StoredHeader};
+use crate::contract::tables::{DbView, StoredHeader};
 use crate::membership::past;
 use crate::rules::names::Names;
 use crate::types::key::PublicKey;
@@ -9,7 +9,7 @@ use crate::types::network::Source;
 
 /// The address of a key, and the name that its owner has now or else had when the block was forged.
 pub fn address_and_name_at(
-    db: &dyn Reader,
+    db: &dyn DbView,
     names: Names<'_>,
     block: &StoredHeader,
     key: &PublicKey,

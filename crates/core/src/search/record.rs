@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::past_names::address_and_name_at;
 use super::scan::Searched;
-use crate::contract::tables::{self, Reader};
+use crate::contract::tables::{self, DbView};
 use crate::node::Node;
 use crate::records::own_records;
 use crate::rules::names::Names;
@@ -100,7 +100,7 @@ impl NewRecord {
 
 impl RecordDocument {
     /// The record of this node with a number, in the chain or on its way there.
-    pub fn own(db: &dyn Reader, node: &Node, number: u64) -> Option<RecordDocument> {
+    pub fn own(db: &dyn DbView, node: &Node, number: u64) -> Option<RecordDocument> {
         if let Some(in_block) = RecordDocument::own_in_block(db, node, number..=number).pop() {
             return Some(in_block);
         }
@@ -111,7 +111,7 @@ impl RecordDocument {
 
     /// The records of this node with these numbers, as far as they are in the block of the first.
     pub fn own_in_block(
-        db: &dyn Reader,
+        db: &dyn DbView,
         node: &Node,
         numbers: RangeInclusive<u64>,
     ) -> Vec<RecordDocument> {
@@ -130,7 +130,7 @@ impl RecordDocument {
 
     /// The first number in `list` that this node has already used for a different record.
     pub fn first_conflicting_number(
-        db: &dyn Reader,
+        db: &dyn DbView,
         node: &Node,
         list: &[NewRecord],
     ) -> Option<u64> {
@@ -182,14 +182,14 @@ impl RecordDocument {
 }
 
 /// The block of the best chain at a height, with its messages.
-fn read_main_block(db: &dyn Reader, height: Height) -> Option<(Point, Vec<Tx>)> {
+fn read_main_block(db: &dyn DbView, height: Height) -> Option<(Point, Vec<Tx>)> {
     let point = Point { height, hash: tables::main_hash(db, height)? };
     Some((point, tables::body(db, &point)?))
 }
 
 /// Describes the records among a block's `messages` that pass `is_wanted`.
 pub(super) fn records_in_block(
-    db: &dyn Reader,
+    db: &dyn DbView,
     names: Names<'_>,
     point: &Point,
     sealed: Height,

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::record::{RecordDocument, RecordsDocument, records_in_block};
 use super::scan::{self, ScanBudget, Searched, tip_height};
 use crate::contract::snapshot::{is_topic_of_calls, snapshots};
-use crate::contract::tables::Reader;
+use crate::contract::tables::DbView;
 use crate::node::Node;
 use crate::records::filter::{Filter, indexed_topics, is_program_topic};
 use crate::records::index::Selection;
@@ -26,7 +26,7 @@ const BUILT_IN_PROGRAMS: [&str; 2] = ["kv1:", "evm1:"];
 
 /// A search for the records that match one filter.
 pub struct RecordSearch<'a> {
-    db: &'a dyn Reader,
+    db: &'a dyn DbView,
     node: &'a Node,
     filter: &'a Filter,
     index_selection: Selection,
@@ -63,7 +63,7 @@ impl RecordsDocument {
 
 impl<'a> RecordSearch<'a> {
     /// A search among all records that match, also those of programs.
-    pub fn new(db: &'a dyn Reader, node: &'a Node, filter: &'a Filter) -> RecordSearch<'a> {
+    pub fn new(db: &'a dyn DbView, node: &'a Node, filter: &'a Filter) -> RecordSearch<'a> {
         let index_selection = node.record_index().select(db, filter);
         RecordSearch {
             db,

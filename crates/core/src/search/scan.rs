@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::contract::pruned::{self, Floor};
-use crate::contract::tables::{self, Reader, Table};
+use crate::contract::tables::{self, DbView, Table};
 use crate::types::clock::Height;
 use crate::types::hash::TxId;
 use crate::types::point::Point;
@@ -53,7 +53,7 @@ impl ScanBudget {
     /// Reads and counts a block of the best chain. A pruned body gives no messages.
     pub(super) fn read_and_count_block(
         &mut self,
-        db: &dyn Reader,
+        db: &dyn DbView,
         height: Height,
     ) -> Option<(Point, Vec<Tx>)> {
         self.scanned_blocks += 1;
@@ -71,7 +71,7 @@ pub(super) fn default_start_height(tip: Height) -> Height {
 
 /// Scans the best chain upwards, until `visit` returns false or the budget is used up.
 pub fn scan_chain(
-    db: &dyn Reader,
+    db: &dyn DbView,
     from: Option<Height>,
     mut visit: impl FnMut(Point, Vec<Tx>) -> bool,
 ) -> Searched {
@@ -95,7 +95,7 @@ pub fn scan_chain(
 }
 
 /// The height of the best chain's newest block.
-pub fn tip_height(db: &dyn Reader) -> Height {
+pub fn tip_height(db: &dyn DbView) -> Height {
     let last = db.last(Table::Main).and_then(|(key, _)| key.try_into().ok());
     Height(last.map_or(0, u64::from_be_bytes))
 }
@@ -103,7 +103,7 @@ pub fn tip_height(db: &dyn Reader) -> Height {
 /// Visits the messages of as many blocks as one request may scan: upwards from `from`, or else
 /// downwards from the tip. Returns the lowest and the highest height that it has covered.
 pub fn scan_message_ids(
-    db: &dyn Reader,
+    db: &dyn DbView,
     from: Option<Height>,
     visit: &mut dyn FnMut(TxId, Height),
 ) -> (Height, Height) {

@@ -24,7 +24,7 @@ pub enum Role {
 
 /// An order by a member's cold key to use a new key. That signs too, to prove its ownership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ColdOrder {
+pub struct KeyReplacement {
     pub role: Role,
     /// The member's orders are numbered from 1. The first one names the node's current key.
     pub number: u64,
@@ -40,7 +40,7 @@ pub enum ColdMessage {
     /// Asks which member has this cold key.
     Ask(PublicKey),
     /// Asks the member to write an order into the chain.
-    Order(Box<ColdOrder>),
+    Order(Box<KeyReplacement>),
     Answer(Result<ColdAnswer, ColdRefusal>),
 }
 
@@ -82,14 +82,20 @@ pub enum ColdRefusal {
     Later,
 }
 
-impl ColdOrder {
+impl KeyReplacement {
     /// Signs with the cold key and with the key that it names.
-    pub fn sign(role: Role, number: u64, keys: [&SecretKey; 2], network_id: &Hash) -> ColdOrder {
+    pub fn sign(
+        role: Role,
+        number: u64,
+        keys: [&SecretKey; 2],
+        network_id: &Hash,
+    ) -> KeyReplacement {
         let [cold, named] = keys.map(SecretKey::public);
-        let unsigned = ColdOrder { role, number, cold, named, signatures: [Signature([0; 64]); 2] };
+        let unsigned =
+            KeyReplacement { role, number, cold, named, signatures: [Signature([0; 64]); 2] };
         let text = unsigned.signed_text();
         let signatures = keys.map(|key| key.sign(Purpose::ColdKey, network_id, &[text.as_bytes()]));
-        ColdOrder { signatures, ..unsigned }
+        KeyReplacement { signatures, ..unsigned }
     }
 
     /// The text of the record in which this order is written into the chain.
@@ -98,11 +104,11 @@ impl ColdOrder {
         format!("{} {first} {second}", self.signed_text())
     }
 
-    pub(crate) fn parse(text: &str) -> Option<ColdOrder> {
+    pub(crate) fn parse(text: &str) -> Option<KeyReplacement> {
         let words: Vec<&str> = text.splitn(6, ' ').collect();
         let [role, number, cold, named, first, second] = words[..] else { return None };
         let role = [Role::Board, Role::Cold].into_iter().find(|known| known.as_str() == role)?;
-        Some(ColdOrder {
+        Some(KeyReplacement {
             role,
             number: number.parse().ok()?,
             cold: cold.parse().ok()?,

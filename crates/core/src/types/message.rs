@@ -47,18 +47,18 @@ use past::{PastAnswer, PastQuestion};
 use preferences::AlertPreferences;
 use reading::ReadingMessage;
 use relay::RelayMessage;
-use reserve::Refused;
+use reserve::RefusedAuthors;
 use restart::RestartMessage;
 use space::SpaceMessage;
 use trust::TrustMessage;
 
 pub use frame::{BODIES_BYTES_MAX, FRAME_HEAD, FrameError, KIND_LATER, body_max, parse_head};
 
-/// The most ids in a [`Message::Have`] or [`Message::Want`].
+/// The most ids in a [`PeerMessage::Have`] or [`PeerMessage::Want`].
 pub const IDS_MAX: usize = 64;
-/// The most ids in a [`Message::NewBlock`]. On no network may a block hold more messages.
+/// The most ids in a [`PeerMessage::NewBlock`]. On no network may a block hold more messages.
 pub(crate) const TX_IDS_PER_BLOCK_MAX: usize = 1_000;
-/// The most points in a [`Message::Find`]. Each is twice as far below the tip as the one before, so
+/// The most points in a [`PeerMessage::Find`]. Each is twice as far below the tip as the one before, so
 /// 64 reach down to any height.
 pub const LOCATOR_MAX: usize = 64;
 /// The most headers in one answer: 512 of 300 bytes stay below the limit of a frame.
@@ -73,7 +73,7 @@ pub(crate) const REVOCATIONS_PER_MESSAGE_MAX: usize = 128;
 pub const VOTES_MAX: usize = 256;
 /// The most seals in one answer. Fewer are sent if they do not fit into a frame.
 pub const SEALS_MAX: usize = 64;
-/// The most records in one [`Message::Records`]: one event can verify that many.
+/// The most records in one [`PeerMessage::Records`]: one event can verify that many.
 pub(crate) const PUSHED_RECORDS_MAX: usize = 32;
 /// The most bytes of records in one such frame. With their count they fit into a control frame.
 pub(crate) const PUSHED_BYTES_MAX: usize = 63 * 1024;
@@ -90,7 +90,7 @@ pub const SEALS_BYTES_MAX: usize = 1024 * 1024;
 
 /// Everything that one peer says to another.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Message {
+pub enum PeerMessage {
     /// Proves who the sender is. Each side sends it once, before anything else.
     Hello(Hello),
     /// Asks whether the peer is still there, and for the time of its clock.
@@ -240,7 +240,7 @@ pub enum Message {
     /// Says where a request to join stands.
     JoinProgress(JoinMessage),
     /// Says whose new records the sender refuses, because its disk is nearly full.
-    Reserve(Refused),
+    Reserve(RefusedAuthors),
     /// New records of the sender, which it sends to the voters unasked.
     Records(Vec<Tx>),
     /// Says what a reader finds in its PoW ledger.
@@ -271,7 +271,7 @@ pub enum Message {
     Preferences(AlertPreferences),
 }
 
-/// The longest text of [`Message::Recoveries`]: about 500 voters in all, which fit into a frame.
+/// The longest text of [`PeerMessage::Recoveries`]: about 500 voters in all, which fit into a frame.
 pub(crate) const RECOVERIES_BYTES_MAX: usize = 63 * 1024;
 
 /// The proof of who a peer is. The signature covers the hash of the connection's Noise handshake,
@@ -411,15 +411,15 @@ impl fmt::Display for ByeReason {
     }
 }
 
-impl Message {
+impl PeerMessage {
     /// The single votes in this message. A proposal counts as a vote; the votes inside a quorum are
     /// not listed.
     pub fn votes(&self) -> &[Vote] {
-        if let Message::Vote(vote) = self {
+        if let PeerMessage::Vote(vote) = self {
             std::slice::from_ref(vote)
-        } else if let Message::Proposal(proposal) = self {
+        } else if let PeerMessage::Proposal(proposal) = self {
             std::slice::from_ref(&proposal.vote)
-        } else if let Message::Votes(votes) = self {
+        } else if let PeerMessage::Votes(votes) = self {
             votes
         } else {
             &[]

@@ -93,22 +93,22 @@ pub struct PowRow {
     /// What the recipient gets: amount and reward, in units.
     pub received: i128,
     /// Set if the row registers or unregisters a masternode. It is boxed because that is rare.
-    pub order: Option<Box<Order>>,
+    pub order: Option<Box<RegistryRequest>>,
 }
 
 /// The text of a row that registers or unregisters a masternode, not yet checked.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Order {
+pub struct RegistryRequest {
     /// Negative in mirror rows, which register nobody.
     pub height: i64,
     pub sender: String,
-    pub kind: OrderKind,
+    pub kind: RegistryRequestKind,
     pub data: String,
 }
 
 /// Whether a row of the PoW ledger registers or unregisters a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum OrderKind {
+pub enum RegistryRequestKind {
     Register,
     Unregister,
 }
@@ -157,10 +157,10 @@ impl PartialOrd for PowAddress {
     }
 }
 
-impl OrderKind {
+impl RegistryRequestKind {
     /// Reads the column `operation`. None if the row neither registers nor unregisters.
-    pub fn parse(operation: &str) -> Option<OrderKind> {
-        [OrderKind::Register, OrderKind::Unregister]
+    pub fn parse(operation: &str) -> Option<RegistryRequestKind> {
+        [RegistryRequestKind::Register, RegistryRequestKind::Unregister]
             .into_iter()
             .find(|kind| kind.operation() == operation)
     }
@@ -168,8 +168,8 @@ impl OrderKind {
     /// The text of the column `operation` in such a row.
     pub fn operation(self) -> &'static str {
         match self {
-            OrderKind::Register => "hypernode:register",
-            OrderKind::Unregister => "hypernode:unregister",
+            RegistryRequestKind::Register => "hypernode:register",
+            RegistryRequestKind::Unregister => "hypernode:unregister",
         }
     }
 }

@@ -15,11 +15,11 @@ const TABLES_MAX: usize = 40_000;
 /// A text has far more values than any file that the program reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("it has far more values, tables or lines than such a file can have")]
-pub struct TooManyValues;
+pub struct TooManyValuesError;
 
 /// Call this before parsing a text that may be longer than 64 KiB. It allocates nothing, and stops
 /// at the first token that is too many.
-pub fn check(text: &str) -> Result<(), TooManyValues> {
+pub fn check(text: &str) -> Result<(), TooManyValuesError> {
     let mut tables = 0;
     let mut follows_bracket = false;
     for (position, token) in Source::new(text).lex().enumerate() {
@@ -31,7 +31,7 @@ pub fn check(text: &str) -> Result<(), TooManyValues> {
             tables += 1;
         }
         if position >= TOKENS_MAX || tables > TABLES_MAX {
-            return Err(TooManyValues);
+            return Err(TooManyValuesError);
         }
     }
     Ok(())
@@ -53,7 +53,7 @@ mod tests {
     fn file_full_of_tiny_values_or_tables_is_refused_before_it_is_parsed() {
         for piece in ["1,", "{a=1},", "[[[[1]]]],", "a.", "[[a]]\nb=1\n", "\n"] {
             let error = Network::parse(&fill_file(piece)).unwrap_err();
-            assert_eq!(error.to_string(), TooManyValues.to_string(), "{piece}");
+            assert_eq!(error.to_string(), TooManyValuesError.to_string(), "{piece}");
         }
     }
 

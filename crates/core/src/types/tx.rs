@@ -1,6 +1,6 @@
 //! The signed messages of masternodes, which blocks put in order (`docs/protocol.md` §7).
 //!
-//! In the code such a message is a [`Tx`], for transaction. `Message` is what two peers send each
+//! In the code such a message is a [`Tx`], for transaction. `PeerMessage` is what two peers send each
 //! other.
 
 use std::fmt;

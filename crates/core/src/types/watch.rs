@@ -33,7 +33,7 @@ pub enum WatchMessage {
     /// A member proves that it is online, or announces that it is shutting down.
     LifeSign(LifeSign),
     /// The sender gives the receiver its owner's contact for alerts, or withdraws it.
-    Entrust(Entrusted),
+    Entrust(WatcherAssignment),
     /// A watcher has sent an alert to the owner of a member.
     Told(Told),
 }
@@ -53,7 +53,7 @@ pub struct LifeSign {
 
 /// Where the owner of a member wants to get alerts, and which members are to send them.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Entrusted {
+pub struct WatcherAssignment {
     /// Where to send alerts, or `None` if the receiver is not, or no longer, to send any.
     pub contact: Option<Contact>,
     /// At most [`WATCHERS_MAX`] members, of which the first that is able sends the alert.

@@ -52,13 +52,13 @@ use crate::contract::event::StopReason;
 use crate::contract::event_context::{EventContext, SIGNATURES_PER_EVENT_MAX, SignatureConsumer};
 use crate::contract::note::{ClockDistrust, ForeignSignature, Note};
 use crate::contract::status::{SignProtection, SignStatus};
-use crate::contract::tables::{self, DutyRecord, Reader, Table};
+use crate::contract::tables::{self, DbView, DutyRecord, Table};
 use crate::rules::beats::Beats;
 use crate::rules::quorum::Electorate;
 use crate::types::clock::{Height, Now, Round, Slot, Timestamp};
 use crate::types::header::SignedHeader;
 use crate::types::key::{PublicKey, Verifier};
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::network::{ClockSource, Network};
 use crate::types::point::Point;
 use crate::types::seal::{Quorum, Step, Vote};
@@ -159,7 +159,7 @@ impl DoubleSignProtection {
         tip: &Point,
         signed: &mut SignState,
         seen: &SignState,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> DoubleSignProtection {
         let mut protection = DoubleSignProtection {
             own_key,
@@ -222,20 +222,20 @@ impl DoubleSignProtection {
     pub(crate) fn scan_for_own_signatures(
         &mut self,
         ctx: &mut EventContext,
-        message: &Message,
+        message: &PeerMessage,
         signed: &mut SignState,
     ) -> bool {
         match message {
-            Message::NewBlock { header, .. } => {
+            PeerMessage::NewBlock { header, .. } => {
                 self.check_block(ctx, header, signed) == SignatureCheck::Forged
             }
-            Message::Headers { headers, .. } => any_invalid_signature(
+            PeerMessage::Headers { headers, .. } => any_invalid_signature(
                 headers.iter().map(|header| self.check_block(ctx, header, signed)),
             ),
-            Message::Messages(list) => {
+            PeerMessage::Messages(list) => {
                 any_invalid_signature(list.iter().map(|tx| self.check_heartbeat(ctx, tx, signed)))
             }
-            Message::Proposal(_) | Message::Vote(_) | Message::Votes(_) => {
+            PeerMessage::Proposal(_) | PeerMessage::Vote(_) | PeerMessage::Votes(_) => {
                 let votes = message.votes().iter();
                 any_invalid_signature(votes.map(|vote| self.check_vote(ctx, vote, signed)))
             }
@@ -646,7 +646,7 @@ fn newest_own_stored_block(
     own: PublicKey,
     heights: u64,
     tip: &Point,
-    db: &dyn Reader,
+    db: &dyn DbView,
 ) -> Option<BlockRecord> {
     let from = Height(tip.height.0.saturating_sub(heights));
     let mut newest: Option<BlockRecord> = None;
@@ -664,7 +664,7 @@ fn newest_own_stored_block(
 
 /// The newest block that we forged in the slot `from` or later, by the record of our duties. It
 /// tells of blocks that the database no longer holds.
-fn newest_block_from_duties(from: (Round, Slot), db: &dyn Reader) -> Option<BlockRecord> {
+fn newest_block_from_duties(from: (Round, Slot), db: &dyn DbView) -> Option<BlockRecord> {
     let duties = tables::entries(db, Table::Duties, tables::duty_key(from.0, from.1));
     let forged = duties.filter_map(|(key, value)| {
         let (round, slot) = tables::parse_duty_key(&key)?;

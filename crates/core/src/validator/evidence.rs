@@ -14,7 +14,7 @@ use std::mem::discriminant;
 
 use crate::contract::event_context::EventContext;
 use crate::contract::status::EvidenceStatus;
-use crate::contract::tables::{self, Reader, Table};
+use crate::contract::tables::{self, DbView, Table};
 use crate::rules::names::Names;
 use crate::rules::state::{ChainState, is_within_evidence_age};
 use crate::types::clock::Round;
@@ -37,7 +37,7 @@ pub(crate) struct EvidenceKeeper {
 impl EvidenceKeeper {
     /// Reads the evidence back from the database. A damaged record is skipped, since it proves
     /// nothing any more.
-    pub(crate) fn open(db: &dyn Reader) -> EvidenceKeeper {
+    pub(crate) fn open(db: &dyn DbView) -> EvidenceKeeper {
         let end = tables::conflict_key(0);
         let all =
             tables::entries(db, Table::Evidence, Vec::new()).take_while(|(key, _)| *key < end);

@@ -15,9 +15,9 @@ use crate::blocks::chain::Chain;
 use crate::blocks::mempool::Mempool;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::{ClockDistrust, MissReason, Note};
-use crate::contract::tables::Reader;
+use crate::contract::tables::DbView;
 use crate::p2p::peers::Peers;
-use crate::rules::quorum::is_two_thirds;
+use crate::rules::quorum::exceeds_two_thirds;
 use crate::rules::refusal::Refusal;
 use crate::rules::sealed::SealedState;
 use crate::rules::validity::IdentifiedTx;
@@ -133,7 +133,7 @@ fn may_forge(
     now: Now,
     inputs: &ForgeInputs,
     at: (Round, Slot),
-    db: &dyn Reader,
+    db: &dyn DbView,
 ) -> Result<(), MissReason> {
     if let Some(why) = inputs.signing_blocked {
         return Err(why);
@@ -161,7 +161,7 @@ fn may_forge(
 }
 
 /// Whether our chain has a juror's block of this slot already, or any block of a later one.
-fn is_slot_taken(inputs: &ForgeInputs, at: (Round, Slot), db: &dyn Reader) -> bool {
+fn is_slot_taken(inputs: &ForgeInputs, at: (Round, Slot), db: &dyn DbView) -> bool {
     let tip = inputs.chain.tip();
     let is_tip_proposed = inputs.chain.is_proposers_block(&tip.point, db);
     let Some(tip_at) = tip.at else { return false };
@@ -173,7 +173,7 @@ fn check_peers(
     inputs: &ForgeInputs,
     at: (Round, Slot),
     is_first_half: bool,
-    db: &dyn Reader,
+    db: &dyn DbView,
 ) -> Result<(), MissReason> {
     let (connected, sharing) = inputs.peers.count_sharing_tip(&inputs.chain.tip().point);
     let dial_targets = inputs.peers.dial_list_len();
@@ -211,7 +211,7 @@ fn check_peers(
 }
 
 /// Whether the voters pause for the block of this slot.
-pub(super) fn is_awaited(inputs: &ForgeInputs, at: (Round, Slot), db: &dyn Reader) -> bool {
+pub(super) fn is_awaited(inputs: &ForgeInputs, at: (Round, Slot), db: &dyn DbView) -> bool {
     inputs.chain.awaited_juror(db).is_some_and(|(_, slot)| slot == at)
 }
 
@@ -225,5 +225,5 @@ pub(crate) fn has_quorum_alone(state: &SealedState, key: &PublicKey) -> bool {
     let own = state.voters.iter().filter(|voter| voter.public_key == *key);
     let own_weight = own.map(|voter| u64::from(voter.weight)).sum();
     let total_weight = state.voters.iter().map(|voter| u64::from(voter.weight)).sum();
-    is_two_thirds(own_weight, total_weight)
+    exceeds_two_thirds(own_weight, total_weight)
 }

@@ -34,7 +34,7 @@ use crate::coin::registry::ledger::LedgerFollower;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::pruned::Floor;
-use crate::contract::tables::{self, Reader, Table};
+use crate::contract::tables::{self, DbView, Table};
 use crate::p2p::peers::{Peer, Peers};
 use crate::types::address::Address;
 use crate::types::clock::{Height, Monotonic, Round, Slot, Timestamp};
@@ -43,7 +43,7 @@ use crate::types::member_test::{
     BANDWIDTH_BYTES, Outcome, Question, REPORTS_MAX, TestAnswer, TestId, TestMessage, TestReport,
     TestRole,
 };
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::network::TestKind;
 use crate::types::point::{Point, SealRef};
 use crate::types::rng::Rng;
@@ -236,7 +236,7 @@ impl MemberTests {
                 asked_at: ctx.now.mono,
                 expected_answer,
             });
-            ctx.out.send(peer.id, Message::Test(TestMessage::Question(question)));
+            ctx.out.send(peer.id, PeerMessage::Test(TestMessage::Question(question)));
         }
     }
 
@@ -274,7 +274,10 @@ impl MemberTests {
             answer == TestAnswer::Missing && data.is_own_fault(test.kind, question, &ctx.db);
         let outcome = if has_failed { Outcome::Failed } else { Outcome::Passed };
         test.report = Some(TestReport { test: test.id, outcome, took_ms: 0 });
-        ctx.out.send(from.id, Message::Test(TestMessage::Answer { nonce: question.nonce, answer }));
+        ctx.out.send(
+            from.id,
+            PeerMessage::Test(TestMessage::Answer { nonce: question.nonce, answer }),
+        );
     }
 
     /// Judges the answer to one of our questions. Only the first answer counts.
@@ -414,7 +417,7 @@ impl MemberTestInputs<'_> {
         kind: TestKind,
         question: &Question,
         tested: &Address,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Option<Vec<u8>> {
         let digest = |data: &[u8]| {
             hash("answer", &[&question.nonce.to_be_bytes(), &tested.0, data]).0.to_vec()
@@ -435,7 +438,7 @@ impl MemberTestInputs<'_> {
 
     /// Whether it is our own fault that we cannot answer. We do not admit more than this, because a
     /// hostile tester can ask for a block that does not exist.
-    fn is_own_fault(&self, kind: TestKind, question: &Question, db: &dyn Reader) -> bool {
+    fn is_own_fault(&self, kind: TestKind, question: &Question, db: &dyn DbView) -> bool {
         match kind {
             TestKind::ChainSample => {
                 (Floor::of(db).height.0.max(1)..=self.sealed_height()).contains(&question.height)

@@ -39,7 +39,7 @@ use crate::blocks::chain::Chain;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::{MissReason, Note};
 use crate::contract::status::{Duties, Duty, NextDuty};
-use crate::contract::tables::{self, DutyRecord, Reader, Table};
+use crate::contract::tables::{self, DbView, DutyRecord, Table};
 use crate::rules::written::record_number;
 use crate::types::address::Address;
 use crate::types::clock::{Clock, Now, Round, Slot, Timestamp};
@@ -108,7 +108,7 @@ impl SlotSchedule {
         own_address: Address,
         network: &Network,
         now: Now,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> SlotSchedule {
         let mut schedule = SlotSchedule {
             own_address,
@@ -521,7 +521,7 @@ fn time_beside_proposers(
     inputs: &ForgeInputs,
     at: (Round, Slot),
     usual: Timestamp,
-    db: &dyn Reader,
+    db: &dyn DbView,
 ) -> Timestamp {
     let clock = &inputs.network.clock;
     let start = clock.start_of(at.0, at.1);
@@ -551,7 +551,7 @@ fn is_outcome_final(ctx: &EventContext, round: Round, slot: Slot, until: Timesta
 }
 
 /// Whether there is a reason for a block outside a beat, apart from records.
-fn is_block_needed(inputs: &ForgeInputs, round: Round, db: &dyn Reader) -> bool {
+fn is_block_needed(inputs: &ForgeInputs, round: Round, db: &dyn DbView) -> bool {
     let chain = inputs.chain;
     inputs.mempool.has_waiting_statement()
         || inputs.evidence.due(chain.state(), round, chain.sealed().seal).next().is_some()
@@ -561,7 +561,7 @@ fn is_block_needed(inputs: &ForgeInputs, round: Round, db: &dyn Reader) -> bool 
 
 /// Whether nothing can happen in the slots of this round unless an input arrives: it has neither
 /// duties nor tests, and all is sealed.
-fn is_round_idle(inputs: &ForgeInputs, round: Round, db: &dyn Reader) -> bool {
+fn is_round_idle(inputs: &ForgeInputs, round: Round, db: &dyn DbView) -> bool {
     let chain = inputs.chain;
     chain.tip().point == chain.sealed().checkpoint.point()
         && !inputs.mempool.has_waiting_record()

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use hypernode_core::contract::event::WriteOrder;
+use hypernode_core::contract::event::WriteRequest;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::cold_key::TOPIC;
 use hypernode_core::types::key::{PublicKey, SecretKey};
@@ -11,9 +11,9 @@ use hypernode_core::types::network::Source;
 use serde::{Deserialize, Serialize};
 use smol::lock::Mutex;
 
+use crate::api_types::wallet::read_wallet_text;
 use crate::disk::backup_file::{Backup, LockedColdKey};
 use crate::disk::restore_file::LastBackup;
-use crate::documents::wallet::read_wallet_text;
 use crate::host::random;
 use crate::http::api::Access::{Read, Write};
 use crate::http::api::app::App;
@@ -45,7 +45,7 @@ struct BackupDocument {
 /// The body of `POST /v1/backup`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct BackupOrder {
+struct BackupRequest {
     /// The page's password, which also protects the file.
     password: String,
     /// The password of the last backup, if that was another. Empty to leave the cold key out.
@@ -84,7 +84,7 @@ async fn show(request: &ApiRequest<'_>) -> ApiResult {
 
     let mut outdated = Vec::new();
     // A node that is being restored would compare the backup with half a chain.
-    if last.made_at.is_some() && !request.engine().seat()?.is_being_restored {
+    if last.made_at.is_some() && !request.engine().backup_facts()?.is_being_restored {
         let cold_key = if has_separate_cold_key { None } else { kept.cloned() };
         outdated = last.outdated_parts(&Backup { cold_key, ..gather(request).await? });
         if kept.is_none() && may_name_cold_key(request)? && !outdated.contains(&"keys") {
@@ -102,9 +102,9 @@ async fn show(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Needs the password, because the file has the keys, which cannot be revoked as a token can.
 async fn create(request: &ApiRequest<'_>) -> ApiResult {
-    let order: BackupOrder = request.parse_json_body("bad_password")?;
+    let order: BackupRequest = request.parse_json_body("bad_password")?;
     request.check_password(&order.password).await?;
-    if request.engine().seat()?.is_being_restored {
+    if request.engine().backup_facts()?.is_being_restored {
         let action = "keep the file that it came from, and try again later";
         return Err(ApiError::conflict("restoring", "this board is still being restored", action));
     }
@@ -127,17 +127,17 @@ async fn gather(request: &ApiRequest<'_>) -> Result<Backup, ApiError> {
     let monitors = request.service.list_own_monitors().await?;
     let engine = request.engine();
     let chosen = &request.handle.settings;
-    let seat = engine.seat()?;
+    let facts = engine.backup_facts()?;
 
     let mut peers = engine.entry_points().to_vec();
-    peers.extend(seat.hosts.into_iter().filter(|host| !engine.entry_points().contains(host)));
+    peers.extend(facts.hosts.into_iter().filter(|host| !engine.entry_points().contains(host)));
 
     Ok(Backup {
         made_at: request.now().wall,
-        network: seat.network,
-        seal: seat.seal,
-        name: seat.name,
-        others: seat.others,
+        network: facts.network,
+        seal: facts.seal,
+        name: facts.name,
+        others: facts.others,
         peers,
         port: engine.listen().port,
         key: engine.secret_key().to_pem(),
@@ -161,7 +161,7 @@ fn find_registered_reward(request: &ApiRequest<'_>) -> Option<String> {
 /// keeps it elsewhere, or if this node cannot name one at present.
 async fn provide_cold_key(
     request: &ApiRequest<'_>,
-    order: &BackupOrder,
+    order: &BackupRequest,
 ) -> Result<Option<LockedColdKey>, ApiError> {
     let handle = request.handle;
     let dir = data_dir(handle)?;
@@ -189,7 +189,7 @@ async fn provide_cold_key(
 
     if may_name {
         let content = request.engine().sign_first_cold_order(&SecretKey::from_seed(seed)).to_text();
-        let record = WriteOrder { topic: TOPIC.to_owned(), content, number: None, key: None };
+        let record = WriteRequest { topic: TOPIC.to_owned(), content, number: None, key: None };
         let is_list_request = false;
         // The chain accepts only the first cold key, so it is saved before it is named there.
         let is_named = match last.write(dir) {
@@ -207,7 +207,7 @@ async fn provide_cold_key(
 }
 
 fn sealed_cold_key(request: &ApiRequest<'_>) -> Result<Option<PublicKey>, ApiError> {
-    Ok(request.engine().seat()?.cold_key)
+    Ok(request.engine().backup_facts()?.cold_key)
 }
 
 fn may_name_cold_key(request: &ApiRequest<'_>) -> Result<bool, ApiError> {

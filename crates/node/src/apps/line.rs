@@ -13,7 +13,7 @@ use hypernode_core::types::clock::{Monotonic, Now};
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::{Endpoint, Family};
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::network::{ClockSource, Source};
 use smol::channel::{self, Receiver, Sender};
 use smol::future;
@@ -82,7 +82,7 @@ impl LineApp {
                 let tick = self.handle.ticker.next();
                 for (peer, frame) in self.step(&start_test, &mut was_down) {
                     // Sending fails only when the driver has stopped.
-                    let _ = frames.send((peer, Message::LineVerdicts(frame))).await;
+                    let _ = frames.send((peer, PeerMessage::LineVerdicts(frame))).await;
                 }
                 // The next step follows at once, so that state and verdicts always agree.
                 let tested = async {

@@ -19,7 +19,7 @@ use std::rc::Rc;
 use hypernode_core::contract::event::PeerId;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::Now;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use smol::Task;
 
 use crate::http::api::app::{App, AppContext};
@@ -53,8 +53,8 @@ impl App for ReconnectApp {
     }
 
     /// Notes which mailbox a peer uses. A newcomer may say so before we know that it is a member.
-    fn on_message(&self, node: &Node, _now: Now, peer: PeerId, message: &Message) {
-        let Message::Mailbox(url) = message else { return };
+    fn on_message(&self, node: &Node, _now: Now, peer: PeerId, message: &PeerMessage) {
+        let PeerMessage::Mailbox(url) = message else { return };
         let choice = if url.len() <= URL_BYTES_MAX {
             MailboxChoice::parse(url).unwrap_or(MailboxChoice::Off)
         } else {

@@ -14,7 +14,7 @@ use super::error::ArchiveError;
 use super::loader::{BackupImporter, ImportOutcome, Progress, RestoreTarget};
 use super::snapshots::{self, Entry, NewestSnapshot};
 use super::source::{self, BackupSource, BackupSummary};
-use super::stream::{Reader, StreamKind, Writer};
+use super::stream::{StreamDecoder, StreamKind, Writer};
 use super::view::{self, ChunkSink};
 use crate::disk::lmdb::ReadOnlyStore as Database;
 
@@ -73,7 +73,7 @@ pub fn export(
 type PartialExport = (Writer, Checkpoint, Vec<NewestSnapshot>);
 
 fn write_database(
-    db: &dyn tables::Reader,
+    db: &dyn tables::DbView,
     source: &BackupSource<'_>,
     owner: Option<PublicKey>,
     emit: &mut ChunkSink<'_, Vec<u8>>,
@@ -108,7 +108,7 @@ pub fn import(
     target: &RestoreTarget<'_>,
     progress: &mut Progress<'_>,
 ) -> Result<ImportOutcome, ArchiveError> {
-    let mut stream = Reader::open(source, StreamKind::Export, target.network.id())?;
+    let mut stream = StreamDecoder::open(source, StreamKind::Export, target.network.id())?;
     let Header { sealed, owner } = stream.next_required()?;
     let mut loader = BackupImporter::begin(target)?;
     loader.import_stream(&mut stream, &sealed, owner, progress)?;

@@ -9,7 +9,7 @@ use std::rc::Rc;
 
 use hypernode_core::contract::pruned::Floor;
 use hypernode_core::contract::snapshot;
-use hypernode_core::contract::tables::{Batch, Reader as _, Table};
+use hypernode_core::contract::tables::{Batch, DbView as _, Table};
 use hypernode_core::retention::import::Import;
 use hypernode_core::retention::item::Item;
 use hypernode_core::retention::policy::{Keep, Retention};
@@ -23,7 +23,7 @@ use hypernode_core::types::network::Network;
 use super::error::ArchiveError;
 use super::snapshots;
 use super::spaces::LockedKeySpaces;
-use super::stream::Reader;
+use super::stream::StreamDecoder;
 use crate::disk::lmdb::{ReadOnlyStore, ReplacementDatabase, Store, StoreError};
 
 /// Items are written to the database in batches of about this size.
@@ -104,7 +104,7 @@ impl<'a> BackupImporter<'a> {
     /// rows in the stream belong to `owner`.
     pub(crate) fn import_stream(
         &mut self,
-        stream: &mut Reader<'_>,
+        stream: &mut StreamDecoder<'_>,
         sealed: &Checkpoint,
         owner: Option<PublicKey>,
         progress: &mut Progress<'_>,

@@ -23,7 +23,7 @@ use super::object_store::{ObjectStore, SEGMENTS_FOLDER, Uploader};
 use super::snapshots::{self, Entry, NewestSnapshot};
 use super::source::{self, BackupSource, BackupSummary};
 use super::stored_snapshots;
-use super::stream::{Reader, StreamKind, Writer, too_large_error};
+use super::stream::{StreamDecoder, StreamKind, Writer, too_large_error};
 use super::view::{self, ChunkSink};
 use crate::disk::lmdb::ReadOnlyStore as Database;
 
@@ -167,7 +167,7 @@ pub fn push(
 
 /// Cuts the history after a position into segments.
 fn write_segments(
-    db: &dyn tables::Reader,
+    db: &dyn tables::DbView,
     source: &BackupSource<'_>,
     since: Position,
     segment_bytes: usize,
@@ -220,7 +220,7 @@ impl ArchiveHead {
     }
 
     fn decode(bytes: &[u8], network: Hash) -> Result<ArchiveHead, ArchiveError> {
-        let mut stream = Reader::open(bytes, StreamKind::Head, network)?;
+        let mut stream = StreamDecoder::open(bytes, StreamKind::Head, network)?;
         let index = stream.next_required()?;
         let mut state_items = Vec::new();
         while let Some(item) = stream.next()? {
@@ -248,7 +248,7 @@ pub fn restore(
     let mut loader = BackupImporter::begin(target)?;
     for (number, digest) in segments.iter().enumerate() {
         let bytes = read_segment(store, network, number, digest)?;
-        let mut stream = Reader::open(&bytes[..], StreamKind::Segment, network)?;
+        let mut stream = StreamDecoder::open(&bytes[..], StreamKind::Segment, network)?;
         loader.import_stream(&mut stream, &end.checkpoint, None, progress)?;
     }
     loader.write(head.state_items.into_iter().filter(|item| !item.is_private()).collect())?;
@@ -285,7 +285,7 @@ pub fn check(
         progress(done, all);
         done += 1;
         let bytes = read_segment(store, network.id(), number, digest)?;
-        let mut stream = Reader::open(&bytes[..], StreamKind::Segment, network.id())?;
+        let mut stream = StreamDecoder::open(&bytes[..], StreamKind::Segment, network.id())?;
         while let Some(item) = stream.next()? {
             gaps.add(&item);
         }
@@ -334,7 +334,7 @@ fn read_segment(
 ) -> Result<Vec<u8>, ArchiveError> {
     let name = segment_name(number, digest);
     let bytes = store.get(&name)?.ok_or_else(|| missing_object(&name))?;
-    let found = Reader::open(&bytes[..], StreamKind::Segment, network)
+    let found = StreamDecoder::open(&bytes[..], StreamKind::Segment, network)
         .and_then(|mut stream| stream.finish());
     match found {
         Ok(found) if found == *digest => Ok(bytes),

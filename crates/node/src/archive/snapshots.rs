@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use blake2::digest::consts::U32;
 use blake2::{Blake2b, Digest};
 use hypernode_core::contract::snapshot::{self, Snapshot};
-use hypernode_core::contract::tables::Reader;
+use hypernode_core::contract::tables::DbView;
 use hypernode_core::retention::export::Export;
 use hypernode_core::types::clock::Height;
 use serde::{Deserialize, Serialize};
@@ -66,7 +66,7 @@ impl NewestSnapshot {
     /// Lists the newest agreed snapshot of each topic that has one.
     pub(crate) fn list(
         export: &Export<'_>,
-        db: &dyn Reader,
+        db: &dyn DbView,
         data_dir: &Path,
     ) -> Vec<NewestSnapshot> {
         export

@@ -16,7 +16,7 @@ use super::error::{ArchiveError, missing_object};
 use super::object_store::{ObjectStore, SNAPSHOTS_FOLDER, Uploader};
 use super::snapshots::{self, Entry, NewestSnapshot};
 use super::source::BackupSource;
-use super::stream::{Reader, StreamKind, Writer};
+use super::stream::{StreamDecoder, StreamKind, Writer};
 
 /// Uploads the snapshots that the archive lacks, and returns its new list. `old` is its list so
 /// far, and `first` the height of the first block of this push.
@@ -73,7 +73,7 @@ fn encode_part(file: &File, number: u64, network: Hash) -> io::Result<Vec<u8>> {
 }
 
 fn decode_part(bytes: &[u8], network: Hash) -> Result<Vec<u8>, ArchiveError> {
-    let mut stream = Reader::open(bytes, StreamKind::Part, network)?;
+    let mut stream = StreamDecoder::open(bytes, StreamKind::Part, network)?;
     let part = stream.next_required()?;
     stream.finish()?;
     Ok(part)

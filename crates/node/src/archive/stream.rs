@@ -123,7 +123,7 @@ impl Writer {
 }
 
 /// Reads a stream, compressed or not.
-pub(crate) struct Reader<'a> {
+pub(crate) struct StreamDecoder<'a> {
     plain: Box<dyn Read + 'a>,
     digest: Blake2b<U32>,
     /// The stream's digest, once its end has been read and verified.
@@ -151,13 +151,13 @@ impl<R: Read> Read for CountedSource<R> {
     }
 }
 
-impl<'a> Reader<'a> {
+impl<'a> StreamDecoder<'a> {
     /// Reads the stream's header, which must name this kind and network.
     pub(crate) fn open(
         source: impl Read + 'a,
         kind: StreamKind,
         network: Hash,
-    ) -> Result<Reader<'a>, ArchiveError> {
+    ) -> Result<StreamDecoder<'a>, ArchiveError> {
         let source_bytes = Rc::default();
         let source = CountedSource { source, bytes: Rc::clone(&source_bytes) };
         let (start, mut plain) = unpack_once(Box::new(source))?;
@@ -167,7 +167,7 @@ impl<'a> Reader<'a> {
             (_, plain) = unpack_once(plain).map_err(read_error)?;
         }
 
-        let mut reader = Reader {
+        let mut reader = StreamDecoder {
             plain,
             digest: Blake2b::new(),
             verified_digest: None,
@@ -338,7 +338,7 @@ mod tests {
     const NETWORK: Hash = Hash([1; 32]);
 
     fn read(bytes: &[u8]) -> Result<Vec<String>, ArchiveError> {
-        let mut reader = Reader::open(bytes, StreamKind::Export, NETWORK)?;
+        let mut reader = StreamDecoder::open(bytes, StreamKind::Export, NETWORK)?;
         std::iter::from_fn(|| reader.next().transpose()).collect()
     }
 
@@ -368,10 +368,10 @@ mod tests {
             }
             assert!(read(&[&bytes[..], &bytes[..]].concat()).is_err());
             assert!(matches!(
-                Reader::open(&bytes[..], StreamKind::Head, NETWORK),
+                StreamDecoder::open(&bytes[..], StreamKind::Head, NETWORK),
                 Err(ArchiveError::NoExport(_))
             ));
-            let foreign = Reader::open(&bytes[..], StreamKind::Export, Hash([2; 32]));
+            let foreign = StreamDecoder::open(&bytes[..], StreamKind::Export, Hash([2; 32]));
             assert!(matches!(foreign, Err(ArchiveError::OtherNetwork(NETWORK))));
         }
     }
@@ -395,7 +395,7 @@ mod tests {
     fn small_export_may_unpack_to_much_only_as_far_as_it_has_snapshots() {
         let bytes = zeros_packed_twice(NETWORK, 100);
         for (snapshot_bytes, why) in [(0, "it unpacks to far more"), (100 << 20, "it is cut off")] {
-            let mut reader = Reader::open(&bytes[..], StreamKind::Export, NETWORK).unwrap();
+            let mut reader = StreamDecoder::open(&bytes[..], StreamKind::Export, NETWORK).unwrap();
             reader.expect_snapshots(snapshot_bytes);
             let error = reader.finish().unwrap_err();
             assert!(
@@ -415,7 +415,8 @@ mod tests {
         }
         let bytes = Writer::new(StreamKind::Export, NETWORK, false).finish().0;
         for length in 0..=bytes.len() {
-            let opened = Reader::open(bytes[..length].chain(Failing), StreamKind::Export, NETWORK);
+            let opened =
+                StreamDecoder::open(bytes[..length].chain(Failing), StreamKind::Export, NETWORK);
             let result = opened.and_then(|mut reader| reader.finish());
             assert!(matches!(result, Err(ArchiveError::Io(_))), "byte {length}: {result:?}");
         }

@@ -11,12 +11,12 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
-use hypernode_core::contract::tables::{Reader, Table};
+use hypernode_core::contract::tables::{DbView, Table};
 use hypernode_core::retention::export::ExportError;
 use hypernode_core::retention::extent::StoredHistoryExtent;
 
 use super::error::ArchiveError;
-use crate::disk::lmdb::{ReadOnlyStore as Database, StoreReader};
+use crate::disk::lmdb::{ReadOnlyStore as Database, StoreView};
 
 /// A copy of up to this size is read in one transaction.
 const SMALL_COPY_BYTES_MAX: usize = 2 * 1024 * 1024;
@@ -34,7 +34,7 @@ pub(super) type ChunkSink<'a, C> = dyn FnMut(C) -> Result<(), ArchiveError> + 'a
 /// history, it must read before its first chunk, since later reads may see a newer state.
 pub(super) fn stream_backup_chunks<C: AsRef<[u8]>, T>(
     database: Database,
-    mut read: impl FnMut(&dyn Reader, &mut ChunkSink<'_, C>) -> Result<T, ArchiveError>,
+    mut read: impl FnMut(&dyn DbView, &mut ChunkSink<'_, C>) -> Result<T, ArchiveError>,
     mut send: impl FnMut(C) -> Result<(), ArchiveError>,
 ) -> Result<T, ArchiveError> {
     // Try to hold the whole copy in memory. The error stops `read` once it is too large for that.
@@ -68,7 +68,7 @@ pub(super) fn stream_backup_chunks<C: AsRef<[u8]>, T>(
     let may_close = extent == before;
 
     let reader = database.reader();
-    let view = ReopeningReader {
+    let view = ReopeningView {
         database: &database,
         initial_block_extent: StoredHistoryExtent::of(&reader),
         reader: RefCell::new(Some(reader)),
@@ -90,14 +90,14 @@ fn sleep_then_read_extent(time: Duration, database: &Database) -> StoredHistoryE
 }
 
 /// A reader that begins a new transaction at the first read after it was closed.
-struct ReopeningReader<'a> {
+struct ReopeningView<'a> {
     database: &'a Database,
     /// Which old blocks the first transaction saw. Every later one must see the same.
     initial_block_extent: StoredHistoryExtent,
-    reader: RefCell<Option<StoreReader<'a>>>,
+    reader: RefCell<Option<StoreView<'a>>>,
 }
 
-impl ReopeningReader<'_> {
+impl ReopeningView<'_> {
     /// Ends the transaction. After an error, nothing that was read in it may be used.
     fn close(&self) -> Result<(), ArchiveError> {
         let Some(reader) = self.reader.take() else { return Ok(()) };
@@ -109,12 +109,12 @@ impl ReopeningReader<'_> {
         Ok(())
     }
 
-    fn read<T>(&self, ask: impl FnOnce(&dyn Reader) -> T) -> T {
+    fn read<T>(&self, ask: impl FnOnce(&dyn DbView) -> T) -> T {
         ask(self.reader.borrow_mut().get_or_insert_with(|| self.database.reader()))
     }
 }
 
-impl Reader for ReopeningReader<'_> {
+impl DbView for ReopeningView<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
         self.read(|db| db.get(table, key))
     }

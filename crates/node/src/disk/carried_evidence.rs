@@ -6,7 +6,7 @@
 use std::io;
 use std::path::Path;
 
-use hypernode_core::contract::tables::{self, Batch, Reader, Table};
+use hypernode_core::contract::tables::{self, Batch, DbView, Table};
 use hypernode_core::types::codec;
 use hypernode_core::types::evidence::Evidence;
 use serde::{Deserialize, Serialize};
@@ -23,7 +23,7 @@ pub const FILE: &str = "carried-evidence.json";
 pub(crate) struct CarriedEvidence(Vec<Evidence>);
 
 impl CarriedEvidence {
-    pub(crate) fn gather(db: &dyn Reader) -> CarriedEvidence {
+    pub(crate) fn gather(db: &dyn DbView) -> CarriedEvidence {
         let conflicts = tables::conflict_key(0);
         let rows = tables::entries(db, Table::Evidence, Vec::new());
         let offences = rows.take_while(|(key, _)| *key < conflicts);

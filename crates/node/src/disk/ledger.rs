@@ -10,7 +10,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use hypernode_core::coin::registry::ledger::PowBlockRef;
-use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
+use hypernode_core::contract::ledger_news::{LedgerError, LedgerNews};
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::pow::{DATA_MAX, LedgerTip, PowBlock};
 use rusqlite::{
@@ -30,8 +30,8 @@ mod plain;
 mod watch;
 
 pub use colors::HostListsByColor;
-pub use dummy::{DummyError, DummyLedger, Sent};
-pub use watch::Watch;
+pub use dummy::{DummyError, DummyLedger, DummyTransaction};
+pub use watch::LedgerPoller;
 
 /// One call of `read` stops after about this many rows, which take a quarter of a megabyte.
 const ROWS_PER_READ: usize = 2_048;
@@ -82,7 +82,7 @@ impl LedgerFile {
     }
 
     /// Finds the newest block from the last rows of the file. `None` if none of them was mined.
-    pub fn newest_block(&mut self) -> Result<Option<LedgerTip>, LedgerFault> {
+    pub fn newest_block(&mut self) -> Result<Option<LedgerTip>, LedgerError> {
         self.opener.read(|connection, _| {
             let rest = format!("ORDER BY rowid DESC LIMIT {BLOCK_ROWS_MAX}");
             let mut statement = prepare_row_query(connection, &rest)?;
@@ -149,7 +149,7 @@ fn now() -> Instant {
 
 /// Fails if Bismuth has compressed the ledger, which replaces old rows with sums at the lowest
 /// height. A large file without an index is not searched: it fails when those rows are read.
-fn refuse_compressed(connection: &Connection) -> Result<(), LedgerFault> {
+fn refuse_compressed(connection: &Connection) -> Result<(), LedgerError> {
     if !can_read_by_height(connection)? {
         return Ok(());
     }
@@ -159,30 +159,30 @@ fn refuse_compressed(connection: &Connection) -> Result<(), LedgerFault> {
          ORDER BY block_height LIMIT {ROWS_PER_READ}) WHERE address IN ('{first}', '{second}')"
     );
     if query_integer(connection, &sql, [])?.is_some() {
-        return Err(LedgerFault::compressed());
+        return Err(LedgerError::compressed());
     }
     Ok(())
 }
 
 /// Classifies an SQLite error. Its text may quote the file, so control characters are escaped.
-fn to_fault(error: rusqlite::Error) -> LedgerFault {
+fn to_fault(error: rusqlite::Error) -> LedgerError {
     // No such table, or no such column.
     if let rusqlite::Error::SqlInputError { msg, .. } = &error {
-        return LedgerFault::Foreign(escape(msg));
+        return LedgerError::Foreign(escape(msg));
     }
     match error.sqlite_error_code() {
-        Some(ErrorCode::DatabaseBusy | ErrorCode::DatabaseLocked) => LedgerFault::Locked,
+        Some(ErrorCode::DatabaseBusy | ErrorCode::DatabaseLocked) => LedgerError::Locked,
         Some(ErrorCode::CannotOpen | ErrorCode::PermissionDenied | ErrorCode::ReadOnly) => {
-            LedgerFault::Missing(error.to_string())
+            LedgerError::Missing(error.to_string())
         }
         // The file could not be read, which says nothing about its content.
-        Some(ErrorCode::OutOfMemory) => LedgerFault::Missing(error.to_string()),
-        Some(ErrorCode::TooBig) => LedgerFault::Damaged(format!(
+        Some(ErrorCode::OutOfMemory) => LedgerError::Missing(error.to_string()),
+        Some(ErrorCode::TooBig) => LedgerError::Damaged(format!(
             "an address, an amount or a hash in it has more than {} KiB",
             access::ROW_BYTES_MAX / 1024
         )),
-        Some(ErrorCode::Unknown) => LedgerFault::Foreign(escape(&error.to_string())),
-        _ => LedgerFault::Damaged(escape(&error.to_string())),
+        Some(ErrorCode::Unknown) => LedgerError::Foreign(escape(&error.to_string())),
+        _ => LedgerError::Damaged(escape(&error.to_string())),
     }
 }
 
@@ -193,7 +193,7 @@ fn escape(text: &str) -> String {
 fn prepare_row_query<'a>(
     connection: &'a Connection,
     rest: &str,
-) -> Result<Statement<'a>, LedgerFault> {
+) -> Result<Statement<'a>, LedgerError> {
     // `octet_length` does not read the text. Question marks stand in for data that is too long.
     let sql = format!(
         "SELECT {COLUMNS}, \
@@ -209,7 +209,7 @@ fn read_in_file_order(
     connection: &Connection,
     tip: Option<PowBlockRef>,
     until: Instant,
-) -> Result<ReadResult, LedgerFault> {
+) -> Result<ReadResult, LedgerError> {
     if let Some(tip) = tip
         && block_ending_at(connection, tip.last_row)?.is_none_or(|found| found.id != tip.id)
     {
@@ -280,11 +280,11 @@ fn to_read_result(tip: Option<PowBlockRef>, blocks: Vec<PowBlock>, end: bool) ->
 }
 
 /// Counts a row without a height, and fails if there are too many in a row.
-fn count_heightless_row(count: &mut usize) -> Result<(), LedgerFault> {
+fn count_heightless_row(count: &mut usize) -> Result<(), LedgerError> {
     *count += 1;
     if *count > HEIGHTLESS_ROWS_MAX {
         let what = format!("more than {HEIGHTLESS_ROWS_MAX} rows in a row have no height");
-        return Err(LedgerFault::Damaged(what));
+        return Err(LedgerError::Damaged(what));
     }
     Ok(())
 }
@@ -293,7 +293,7 @@ fn count_heightless_row(count: &mut usize) -> Result<(), LedgerFault> {
 fn block_ending_at(
     connection: &Connection,
     last_row: i64,
-) -> Result<Option<PowBlock>, LedgerFault> {
+) -> Result<Option<PowBlock>, LedgerError> {
     let mut statement = prepare_row_query(connection, "WHERE rowid <= ?1 ORDER BY rowid DESC")?;
     let mut rows = statement.query(params![last_row]).map_err(to_fault)?;
     let mut of_block: Vec<ParsedRow> = Vec::new();
@@ -327,9 +327,9 @@ fn read_by_height(
     tip: Option<PowBlockRef>,
     mut width: u64,
     until: Instant,
-) -> Result<ReadResult, LedgerFault> {
+) -> Result<ReadResult, LedgerError> {
     if !can_read_by_height(connection)? {
-        return Err(LedgerFault::Disordered);
+        return Err(LedgerError::Disordered);
     }
 
     let last_row = last_row_id(connection)?;
@@ -376,23 +376,23 @@ fn read_by_height(
     Ok(ReadResult { next_read_order, ..to_read_result(tip, blocks, is_at_end) })
 }
 
-fn last_row_id(connection: &Connection) -> Result<i64, LedgerFault> {
+fn last_row_id(connection: &Connection) -> Result<i64, LedgerError> {
     Ok(query_integer(connection, "SELECT max(rowid) FROM transactions", [])?.unwrap_or(0))
 }
 
 /// Whether queries by height are fast: the table is small, or has an index on heights.
-fn can_read_by_height(connection: &Connection) -> Result<bool, LedgerFault> {
+fn can_read_by_height(connection: &Connection) -> Result<bool, LedgerError> {
     Ok(last_row_id(connection)? <= UNINDEXED_ROWS_MAX || has_height_index(connection)?)
 }
 
 /// Whether a block that was read by height is still the same.
-fn is_block_unchanged(connection: &Connection, block: PowBlockRef) -> Result<bool, LedgerFault> {
+fn is_block_unchanged(connection: &Connection, block: PowBlockRef) -> Result<bool, LedgerError> {
     let here = read_height_range(connection, block.height, block.height, block.last_row)?;
     Ok(here.first().is_some_and(|found| found.id == block.id))
 }
 
 /// The lowest absolute height, at or above `from`, that has rows.
-fn next_height(connection: &Connection, from: u64) -> Result<Option<u64>, LedgerFault> {
+fn next_height(connection: &Connection, from: u64) -> Result<Option<u64>, LedgerError> {
     let above = "SELECT block_height FROM transactions \
                  WHERE block_height BETWEEN ?1 AND 9223372036854775807 \
                  AND typeof(block_height) = 'integer' ORDER BY block_height LIMIT 1";
@@ -410,7 +410,7 @@ fn query_integer<const N: usize>(
     connection: &Connection,
     sql: &str,
     parameters: [i64; N],
-) -> Result<Option<i64>, LedgerFault> {
+) -> Result<Option<i64>, LedgerError> {
     let mut statement = connection.prepare(sql).map_err(to_fault)?;
     let first = statement.query_row(params_from_iter(parameters), |row| row.get(0));
     first.optional().map(Option::flatten).map_err(to_fault)
@@ -427,7 +427,7 @@ fn read_height_range(
     from: u64,
     to: u64,
     last_row: i64,
-) -> Result<Vec<PowBlock>, LedgerFault> {
+) -> Result<Vec<PowBlock>, LedgerError> {
     // The index answers each query in order. One query for both signs would sort all rows.
     let mut own = prepare_row_query(
         connection,
@@ -468,7 +468,7 @@ fn read_height_range(
     Ok(blocks)
 }
 
-fn next_block_row(rows: &mut Rows<'_>) -> Result<Option<ParsedRow>, LedgerFault> {
+fn next_block_row(rows: &mut Rows<'_>) -> Result<Option<ParsedRow>, LedgerError> {
     while let Some(row) = rows.next().map_err(to_fault)? {
         if let Some(raw) = ParsedRow::read(row).map_err(to_fault)? {
             return Ok(Some(raw));
@@ -478,7 +478,7 @@ fn next_block_row(rows: &mut Rows<'_>) -> Result<Option<ParsedRow>, LedgerFault>
 }
 
 /// Whether `transactions` has an index whose first column is the height.
-fn has_height_index(connection: &Connection) -> Result<bool, LedgerFault> {
+fn has_height_index(connection: &Connection) -> Result<bool, LedgerError> {
     let sql = "SELECT 1 FROM pragma_index_list('transactions') AS list, \
                pragma_index_info(list.name) AS info \
                WHERE info.seqno = 0 AND info.name = 'block_height' LIMIT 1";

@@ -1,4 +1,4 @@
-//! The database: LMDB behind [`Reader`](hypernode_core::contract::tables::Reader), one atomic write
+//! The database: LMDB behind [`DbView`](hypernode_core::contract::tables::DbView), one atomic write
 //! per event (`docs/protocol.md` §13).
 //!
 //! Invariants: [`Store::persist`] returns when the batch is on disk, whole; a failed one leaves
@@ -61,12 +61,12 @@ pub use self::journal::damage::has_bad_page as has_bad_journal;
 pub use self::journal::damage::salvage as salvage_journal;
 use self::journal::{JOURNAL_BYTES, Journal, JournalId};
 use self::kept_txn::{KeptTxn, ReadTxn};
-pub use self::reader::StoreReader;
+pub use self::reader::StoreView;
 use self::reader::TreeView;
 pub(crate) use self::replacement::ReplacementDatabase;
 pub use self::snapshot::ReadOnlyStore;
 pub(crate) use self::usage::DiskUsage;
-pub use self::walk::{Flaw, Flaws};
+pub use self::walk::{DamageFinding, Flaws};
 use super::directory::{self, Lock};
 use crate::host::crash;
 use crate::settings::memory::MAP_MAX_BYTES;
@@ -296,13 +296,13 @@ impl Store {
     }
 
     /// A view of all that was written until now.
-    pub fn reader(&self) -> StoreReader<'_> {
+    pub fn reader(&self) -> StoreView<'_> {
         let view = self.require_open().and_then(|open| {
             let txn = open.begin_read(&self.dir)?;
             let journaled = Cow::Borrowed(&self.journaled);
             Ok(TreeView { tree: open.tree, txn, journaled, keep_in: Some(&open.kept_txn) })
         });
-        StoreReader::new(&self.dir, view)
+        StoreView::new(&self.dir, view)
     }
 
     /// Opens the database again, as after a start, without letting go of the directory. LMDB

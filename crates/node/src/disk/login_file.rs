@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::file_io::default_unless_shortage;
 use super::json_file;
 use super::restore_file::LastBackup;
-use super::small_file::{Damage, SmallFile};
+use super::small_file::{DamageOutcome, SmallFile};
 
 /// The file's name in the data directory.
 const FILE: &str = "login.json";
@@ -75,7 +75,7 @@ impl LoginFile {
 
     /// Whether this file was ever damaged beyond repair. It may have held a password.
     pub(crate) fn was_lost(&self) -> bool {
-        Damage::Lost.remains_of(&self.path).exists()
+        DamageOutcome::Lost.remains_of(&self.path).exists()
     }
 
     /// The record for a new password. It names the last backup itself, so that one write both sets

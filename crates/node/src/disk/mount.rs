@@ -33,7 +33,7 @@ const MOUNT_POINT_FILE: &str = "data-disk";
     mount_point.display(),
     mount_point_file.display()
 )]
-pub struct Unmounted {
+pub struct UnmountedError {
     /// Where the disk was mounted.
     mount_point: PathBuf,
     /// The file that records the mount point.
@@ -41,7 +41,7 @@ pub struct Unmounted {
 }
 
 /// Fails if the recorded disk of the database is not mounted. Passes if `data_dir` has changed.
-pub fn check(sign_dir: &Path, data_dir: &Path) -> Result<(), Unmounted> {
+pub fn check(sign_dir: &Path, data_dir: &Path) -> Result<(), UnmountedError> {
     let mount_point_file = sign_dir.join(MOUNT_POINT_FILE);
     // Without a note, or with one that cannot be read, nothing is known.
     let Ok(text) = read_small(&mount_point_file) else { return Ok(()) };
@@ -51,7 +51,7 @@ pub fn check(sign_dir: &Path, data_dir: &Path) -> Result<(), Unmounted> {
     // A damaged note would name a place at which nothing is ever mounted.
     let is_intact = text == lines_of(point, data_dir) || text == note_of(point, data_dir);
     if is_intact && !is_mounted(point) {
-        return Err(Unmounted { mount_point: point.to_owned(), mount_point_file });
+        return Err(UnmountedError { mount_point: point.to_owned(), mount_point_file });
     }
     Ok(())
 }

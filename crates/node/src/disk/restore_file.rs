@@ -50,7 +50,7 @@ pub struct LastBackup {
 
 /// How a new node takes the place of an old one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Return {
+pub enum RestoreMethod {
     WithSameKey,
     ByColdKey,
 }
@@ -64,7 +64,7 @@ pub struct Unpacked {
 }
 
 /// Takes a backup apart. `way` is `None` if the node begins a new network.
-pub fn unpack(backup: Backup, way: Option<Return>) -> Unpacked {
+pub fn unpack(backup: Backup, way: Option<RestoreMethod>) -> Unpacked {
     let last = if way.is_some() { LastBackup::of(&backup) } else { LastBackup::default() };
     let Backup {
         seal,
@@ -85,7 +85,7 @@ pub fn unpack(backup: Backup, way: Option<Return>) -> Unpacked {
         registered_reward: _,
     } = backup;
 
-    let wait = (way == Some(Return::WithSameKey)).then(|| RestoredKey::new(seal, None));
+    let wait = (way == Some(RestoreMethod::WithSameKey)).then(|| RestoredKey::new(seal, None));
     let pending = PendingRestore { monitors, wait, ..PendingRestore::default() };
     Unpacked { pending, last, payouts }
 }

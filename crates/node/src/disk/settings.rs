@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::json_file;
-use super::small_file::{Damage, SmallFile};
+use super::small_file::{DamageOutcome, SmallFile};
 use crate::settings::saved::SavedSettings;
 
 /// The file's name in the data directory.
@@ -29,7 +29,7 @@ impl SettingsFile {
 
     /// Whether a read has found the file damaged beyond repair, and no new one has been written.
     pub(crate) fn is_lost(&self) -> bool {
-        !self.path.exists() && Damage::Lost.remains_of(&self.path).exists()
+        !self.path.exists() && DamageOutcome::Lost.remains_of(&self.path).exists()
     }
 
     pub fn write(&self, settings: &SavedSettings) -> io::Result<()> {

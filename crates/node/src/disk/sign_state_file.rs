@@ -66,7 +66,7 @@ pub struct SignStateFile {
 
 /// What a sign-state file says, for `hypernode sign-state show`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Look {
+pub struct SignStateSummary {
     pub network_id: Hash,
     pub public_key: PublicKey,
     pub state: SignState,
@@ -95,7 +95,7 @@ impl SignStateFile {
     }
 
     /// Opens the file, and fails if there is none.
-    pub fn open_held(
+    pub fn open_existing(
         dir: &Path,
         network_id: Hash,
         public_key: PublicKey,
@@ -105,14 +105,14 @@ impl SignStateFile {
 
     /// Reads the file without its lock, also while a node is running: one of the two copies is
     /// whole at any moment.
-    pub fn look(dir: &Path) -> Result<Look, SignStateError> {
+    pub fn look(dir: &Path) -> Result<SignStateSummary, SignStateError> {
         let path = dir.join(FILE);
         let bytes = read_pages(&path).map_err(|error| match error.kind() {
             io::ErrorKind::NotFound => SignStateError::Missing { path: path.clone() },
             _ => SignStateError::io(&path, "read")(error),
         })?;
         let Content { network_id, public_key, state, .. } = newest(&path, &bytes)?;
-        Ok(Look { network_id, public_key, state })
+        Ok(SignStateSummary { network_id, public_key, state })
     }
 
     /// Renames a damaged file, to make room for a new one. Returns its new name.

@@ -52,7 +52,7 @@ pub enum Contents<T> {
 
 /// What became of a damaged file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Damage {
+pub enum DamageOutcome {
     Repaired,
     Lost,
 }
@@ -169,7 +169,8 @@ impl<'a> SmallFile<'a> {
 
     /// Whether the file, its copy or its damaged remains exist. In doubt they do.
     pub(crate) fn has_left_traces(self) -> bool {
-        let traces = [self.path.to_owned(), self.copy_path(), Damage::Lost.remains_of(self.path)];
+        let traces =
+            [self.path.to_owned(), self.copy_path(), DamageOutcome::Lost.remains_of(self.path)];
         traces.iter().any(|trace| trace.try_exists().unwrap_or(true))
     }
 
@@ -200,7 +201,7 @@ impl<'a> SmallFile<'a> {
         }
 
         log::warn!("{} has vanished", self.path.display());
-        let _ = rename_as_remains(&self.copy_path(), &Damage::Lost.remains_of(self.path));
+        let _ = rename_as_remains(&self.copy_path(), &DamageOutcome::Lost.remains_of(self.path));
         Ok(Contents::Missing)
     }
 
@@ -228,7 +229,7 @@ impl<'a> SmallFile<'a> {
 
     fn renew_copy(self, old: &SecondCopy, bytes: &[u8], original: &Metadata) -> io::Result<()> {
         if matches!(old, SecondCopy::Damaged) {
-            move_remains(&self.copy_path(), &Damage::Repaired.remains_of(self.path))?;
+            move_remains(&self.copy_path(), &DamageOutcome::Repaired.remains_of(self.path))?;
         } else {
             // An outdated copy must go even if there is no room for a new one.
             if_found(fs::remove_file(self.copy_path()))?;
@@ -238,18 +239,20 @@ impl<'a> SmallFile<'a> {
 
     /// The original is not renamed, since after a power cut it would then count as deleted.
     fn keep_damaged(self, bytes: &[u8]) -> io::Result<()> {
-        directory::replace(&Damage::Repaired.remains_of(self.path), |file| file.write_all(bytes))?;
+        directory::replace(&DamageOutcome::Repaired.remains_of(self.path), |file| {
+            file.write_all(bytes)
+        })?;
         log::warn!("{} is damaged or missing, and is restored from its copy", self.path.display());
         Ok(())
     }
 }
 
-impl Damage {
+impl DamageOutcome {
     /// Where the damaged bytes of a file are kept. Their date says when the damage was found.
     pub fn remains_of(self, path: &Path) -> PathBuf {
         match self {
-            Damage::Repaired => add_extension(path, "replaced"),
-            Damage::Lost => add_extension(path, "damaged"),
+            DamageOutcome::Repaired => add_extension(path, "replaced"),
+            DamageOutcome::Lost => add_extension(path, "damaged"),
         }
     }
 }
@@ -257,7 +260,7 @@ impl Damage {
 /// Moves a damaged file of any format out of the way, so that its loss is reported.
 pub fn set_aside(path: &Path) {
     // If this fails, the file is found to be damaged again at the next read.
-    let _ = move_remains(path, &Damage::Lost.remains_of(path));
+    let _ = move_remains(path, &DamageOutcome::Lost.remains_of(path));
 }
 
 /// Whether these bytes of an original end in a checksum that does not match.

@@ -14,7 +14,7 @@ use hypernode_core::types::hash::hash;
 
 use super::file_io::{if_found, is_bad_block, read_up_to};
 use super::{directory, small_file};
-use crate::documents::HistoryRow;
+use crate::api_types::HistoryRow;
 
 /// The hours of a leap year.
 pub const HOURS_KEPT: u64 = 366 * 24;
@@ -145,7 +145,8 @@ mod tests {
             }
             let finds_damage = || {
                 history.repair().unwrap();
-                std::fs::remove_file(small_file::Damage::Lost.remains_of(&history.path)).is_ok()
+                std::fs::remove_file(small_file::DamageOutcome::Lost.remains_of(&history.path))
+                    .is_ok()
             };
             assert!(!finds_damage());
             let mut bytes = std::fs::read(&history.path).unwrap();

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::file_io::read_with_metadata;
 use super::small_file::{self, SmallFile};
 use super::{directory, json_file};
-use crate::documents::Token;
+use crate::api_types::Token;
 use crate::host::random;
 
 /// The file's name in the data directory.

@@ -8,7 +8,7 @@ use hypernode_core::types::endpoint::Endpoint;
 use crate::disk::file_permissions;
 use crate::disk::key_file::KeyError;
 use crate::disk::lmdb::StoreError;
-use crate::disk::mount::Unmounted;
+use crate::disk::mount::UnmountedError;
 use crate::disk::sign_state_file::SignStateError;
 use crate::engine::EngineError;
 use crate::http::api::SocketError;
@@ -22,7 +22,7 @@ pub enum RunError {
     Store(StoreError),
     /// The disk with the database is not there.
     #[error("{0}")]
-    Unmounted(Unmounted),
+    Unmounted(UnmountedError),
     #[error("{0}")]
     SignStateFile(SignStateError),
     #[error("{0}")]

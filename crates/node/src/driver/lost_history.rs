@@ -14,9 +14,9 @@ use hypernode_core::types::sign::{ProtectionState, SignState, UnprovenReason};
 use super::error::RunError;
 use crate::disk::file_io::default_unless_shortage;
 use crate::disk::lmdb::Store;
+use crate::disk::recovery_state::RecoveryState;
 use crate::disk::restore_file::PendingRestore;
 use crate::disk::sign_state_mirror;
-use crate::disk::way_back::WayBack;
 use crate::engine::Engine;
 
 /// Whether the database may not know today's members: it is new, half fetched, or an old copy. Only
@@ -55,7 +55,7 @@ pub fn is_all_lost(protection: ProtectionState, has_record: bool, has_had_chain:
 pub(super) fn wait_if_all_is_lost(
     data_dir: &Path,
     signed: &SignState,
-    way_back: &WayBack,
+    recovery_state: &RecoveryState,
     engine: &Engine,
 ) -> Result<(), RunError> {
     // The node has not adopted the seals of an unfinished round again yet, so ask its database.
@@ -65,7 +65,7 @@ pub(super) fn wait_if_all_is_lost(
     let mut pending = before.clone();
 
     let has_record = signed.vote.is_some() || has_chain;
-    if is_all_lost(signed.protection, has_record, way_back.has_had_chain()) {
+    if is_all_lost(signed.protection, has_record, recovery_state.has_had_chain()) {
         log::warn!(
             "sign state and chain are both lost: nothing is signed until other members answer"
         );

@@ -11,10 +11,10 @@ use crate::settings::log_levels::LogLevels;
 use crate::telemetry::logging;
 
 /// Reads the configuration again. An error says what is wrong with it and what to do.
-pub type Reload = Box<dyn Fn() -> Result<Fresh, String>>;
+pub type Reload = Box<dyn Fn() -> Result<ReloadedConfig, String>>;
 
 /// A configuration that was reloaded and found valid.
-pub struct Fresh {
+pub struct ReloadedConfig {
     pub network: Network,
     pub log: LevelFilter,
     /// The configuration keys that have changed but take effect only after a restart.
@@ -38,9 +38,9 @@ impl Driver {
         self.service_manager.ready();
     }
 
-    fn apply_config(&mut self, fresh: Fresh) {
+    fn apply_config(&mut self, fresh: ReloadedConfig) {
         let now = self.clock.now();
-        let Fresh { network, log, later } = fresh;
+        let ReloadedConfig { network, log, later } = fresh;
         logging::set_level(log);
         let log = LogLevels::current();
         for key in later {

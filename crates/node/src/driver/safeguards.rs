@@ -8,10 +8,10 @@ use hypernode_core::node::Node;
 use hypernode_core::types::clock::{DAY_MS, Monotonic};
 
 use crate::disk::key_copy::KeyFiles;
+use crate::disk::recovery_state::RecoveryState;
 use crate::disk::repair_note::Repair;
 use crate::disk::repair_request::RepairRequest;
 use crate::disk::run_mark::RunMarkFile;
-use crate::disk::way_back::WayBack;
 use crate::engine::Engine;
 use crate::host::idle_pace::IdlePace;
 use crate::settings::Settings;
@@ -36,8 +36,8 @@ pub(super) struct Safeguards {
     data_dir: PathBuf,
     /// `None` if the key is not to be copied.
     key_files: Option<KeyFiles>,
-    way_back: WayBack,
-    /// Whether `way_back` has changes that are not on disk.
+    recovery_state: RecoveryState,
+    /// Whether `recovery_state` has changes that are not on disk.
     is_unsaved: bool,
     rescue: Option<Rescue>,
     /// The numbers of the trust list and of the seal at the last check.
@@ -50,14 +50,14 @@ pub(super) struct Safeguards {
 impl Safeguards {
     pub(super) fn new(
         settings: &Settings,
-        way_back: WayBack,
+        recovery_state: RecoveryState,
         rescue: Option<Rescue>,
     ) -> Safeguards {
         let key_files = KeyFiles::of(settings);
         Safeguards {
             data_dir: settings.data_dir.clone(),
             key_files: key_files.may_be_copied().then_some(key_files),
-            way_back,
+            recovery_state,
             is_unsaved: false,
             rescue,
             checked: (0, 0),
@@ -87,12 +87,12 @@ impl Safeguards {
         let is_due = now >= self.next_check_at;
         if let Ok(node) = engine.node() {
             let numbers = (node.network().list_number(), node.newest_seal().index);
-            let is_first_seal = !self.way_back.has_had_chain() && node.sealed_height().0 > 0;
+            let is_first_seal = !self.recovery_state.has_had_chain() && node.sealed_height().0 > 0;
             let has_changed = numbers != self.checked;
             self.checked = numbers;
             if (has_changed || is_first_seal) && !is_due {
                 self.note_chain(node);
-                self.save_way_back();
+                self.save_recovery_state();
             }
         }
         if !is_due {
@@ -118,16 +118,16 @@ impl Safeguards {
 
         self.note_chain(node);
         let contact = engine.contact().cloned();
-        self.is_unsaved |= contact != self.way_back.contact;
-        self.way_back.contact = contact;
+        self.is_unsaved |= contact != self.recovery_state.contact;
+        self.recovery_state.contact = contact;
         if let Ok(restarts) = engine.read(stored_restarts) {
-            self.is_unsaved |= self.way_back.add_restarts(restarts);
+            self.is_unsaved |= self.recovery_state.add_restarts(restarts);
         }
         if now >= self.next_hosts_at {
             self.next_hosts_at = now.plus(HOSTS_INTERVAL_MS);
-            self.is_unsaved |= self.way_back.add_hosts(&Vec::from_iter(node.recent_hosts()));
+            self.is_unsaved |= self.recovery_state.add_hosts(&Vec::from_iter(node.recent_hosts()));
         }
-        self.save_way_back();
+        self.save_recovery_state();
     }
 
     /// Ignores a failure, since the node's health reports a bad key file.
@@ -142,11 +142,11 @@ impl Safeguards {
 
     /// Notes the trust lists, whether the node is alone, and hosts that cannot wait.
     fn note_chain(&mut self, node: &Node) {
-        self.is_unsaved |= self.way_back.add_lists(node.stored_lists());
+        self.is_unsaved |= self.recovery_state.add_lists(node.stored_lists());
 
         let hosts = Vec::from_iter(node.recent_hosts());
-        if self.way_back.has_stale_hosts(&hosts) {
-            self.is_unsaved |= self.way_back.add_hosts(&hosts);
+        if self.recovery_state.has_stale_hosts(&hosts) {
+            self.is_unsaved |= self.recovery_state.add_hosts(&hosts);
         }
 
         // Records can be final before the first round is sealed.
@@ -157,17 +157,17 @@ impl Safeguards {
             || node.sealed_state().registry.iter().any(|member| member.address != node.address());
         // A node that fetches its chain passes through the time in which the founder was alone.
         let is_past_known = node.knows_own_past() && node.restore_progress().is_none();
-        if has_others || is_past_known || self.way_back.is_alone.is_none() {
+        if has_others || is_past_known || self.recovery_state.is_alone.is_none() {
             let is_alone = Some(!has_others);
-            self.is_unsaved |= is_alone != self.way_back.is_alone;
-            self.way_back.is_alone = is_alone;
+            self.is_unsaved |= is_alone != self.recovery_state.is_alone;
+            self.recovery_state.is_alone = is_alone;
         }
     }
 
     /// After a failure, the next check tries again.
-    fn save_way_back(&mut self) {
+    fn save_recovery_state(&mut self) {
         if self.is_unsaved {
-            self.is_unsaved = self.way_back.write(&self.data_dir).is_err();
+            self.is_unsaved = self.recovery_state.write(&self.data_dir).is_err();
         }
     }
 }

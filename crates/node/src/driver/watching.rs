@@ -1,8 +1,8 @@
 //! Reports to the task supervisor the state of those jobs that have no task of their own.
 
-use hypernode_core::contract::discovery::DialFailure;
+use hypernode_core::contract::discovery::DialError;
 use hypernode_core::contract::event::Input;
-use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
+use hypernode_core::contract::ledger_news::{LedgerError, LedgerNews};
 
 use super::Driver;
 use crate::host::tasks::Job;
@@ -23,7 +23,7 @@ impl Driver {
 
     /// Updates the state of the dialler and ledger jobs from an input, before the core gets it.
     pub(super) fn update_jobs_from_input(&self, input: &Input) {
-        if let Input::DialFailed { why: why @ DialFailure::Busy, .. } = input {
+        if let Input::DialFailed { why: why @ DialError::Busy, .. } = input {
             self.tasks.set_failure(Job::Dialler, Some(&why.to_string()));
         } else if let Input::DialFailed { .. } | Input::Connected { .. } = input {
             self.tasks.set_failure(Job::Dialler, None);
@@ -31,7 +31,7 @@ impl Driver {
 
         let Input::Ledger(news) = input else { return };
         match news {
-            LedgerNews::Fault(fault) if *fault != LedgerFault::Locked => {
+            LedgerNews::Fault(fault) if *fault != LedgerError::Locked => {
                 self.tasks.set_failure(Job::Ledger, Some(&fault.to_string()));
             }
             LedgerNews::Blocks { .. } => self.tasks.set_failure(Job::Ledger, None),

@@ -22,7 +22,7 @@ use std::cell::Cell;
 use hypernode_core::contract::event::{DiskReserve, Input};
 use hypernode_core::contract::status::DiskStatus;
 use hypernode_core::node::Node;
-use hypernode_core::retention::policy::{DEFAULT_KEEP_MS, Keep, Retention, Room};
+use hypernode_core::retention::policy::{DEFAULT_KEEP_MS, DiskPressure, Keep, Retention};
 use hypernode_core::types::clock::{DAY_MS, Monotonic, Now, Round};
 use hypernode_rewards::plan::is_reader;
 
@@ -144,9 +144,9 @@ impl DiskMonitor {
         self.needed_ms = spares_unpaid.then_some(needed_ms);
 
         let retention = self.retention();
-        let interval_ms = if retention.room >= Room::Short {
+        let interval_ms = if retention.room >= DiskPressure::Short {
             SHORT_MEASURE_INTERVAL_MS
-        } else if retention.room == Room::Ample && !has_grown {
+        } else if retention.room == DiskPressure::Ample && !has_grown {
             IdlePace::of(node.network()).disk_ms
         } else {
             MEASURE_INTERVAL_MS
@@ -213,7 +213,7 @@ impl DiskMonitor {
         spare_unpaid_rounds(Retention { keep: self.keep, room: self.room() }, self.needed_ms)
     }
 
-    fn room(&self) -> Room {
+    fn room(&self) -> DiskPressure {
         self.usage.map(|usage| usage.disk_pressure()).unwrap_or_default()
     }
 
@@ -223,7 +223,7 @@ impl DiskMonitor {
 
     /// Keeps track of how long space has been exhausted.
     fn note_exhaustion(&mut self, now: Monotonic) {
-        if self.room() == Room::Exhausted {
+        if self.room() == DiskPressure::Exhausted {
             self.exhausted_since.get_or_insert(now);
         } else {
             self.exhausted_since = None;
@@ -251,10 +251,10 @@ fn spare_unpaid_rounds(usual: Retention, needed_ms: Option<u64>) -> Retention {
 
     // Each change begins a new pass of pruning, so the time grows in steps.
     let step_ms = match usual.room {
-        Room::Ample => return usual,
-        Room::Low | Room::Short if needed_ms <= DEFAULT_KEEP_MS => return usual,
-        Room::Low | Room::Short => DEFAULT_KEEP_MS,
-        Room::Exhausted => DAY_MS,
+        DiskPressure::Ample => return usual,
+        DiskPressure::Low | DiskPressure::Short if needed_ms <= DEFAULT_KEEP_MS => return usual,
+        DiskPressure::Low | DiskPressure::Short => DEFAULT_KEEP_MS,
+        DiskPressure::Exhausted => DAY_MS,
     };
     Retention { keep: Keep::For(needed_ms.next_multiple_of(step_ms)), ..usual }
 }
@@ -272,13 +272,16 @@ mod tests {
         };
         let last_days = |days: u64| UnpaidRounds::From(Round(100 - days));
 
-        assert_eq!(kept_days(Keep::Auto, Room::Ample, last_days(100)), None);
-        assert_eq!(kept_days(Keep::Auto, Room::Low, last_days(7)), Some(30));
-        assert_eq!(kept_days(Keep::Auto, Room::Low, last_days(29)), Some(60));
-        assert_eq!(kept_days(Keep::Auto, Room::Short, UnpaidRounds::Unread), Some(120));
-        assert_eq!(kept_days(Keep::Auto, Room::Exhausted, last_days(7)), Some(9));
-        assert_eq!(kept_days(Keep::Auto, Room::Exhausted, UnpaidRounds::Unannounced), Some(30));
-        assert_eq!(kept_days(Keep::For(5 * DAY_MS), Room::Low, last_days(100)), Some(5));
+        assert_eq!(kept_days(Keep::Auto, DiskPressure::Ample, last_days(100)), None);
+        assert_eq!(kept_days(Keep::Auto, DiskPressure::Low, last_days(7)), Some(30));
+        assert_eq!(kept_days(Keep::Auto, DiskPressure::Low, last_days(29)), Some(60));
+        assert_eq!(kept_days(Keep::Auto, DiskPressure::Short, UnpaidRounds::Unread), Some(120));
+        assert_eq!(kept_days(Keep::Auto, DiskPressure::Exhausted, last_days(7)), Some(9));
+        assert_eq!(
+            kept_days(Keep::Auto, DiskPressure::Exhausted, UnpaidRounds::Unannounced),
+            Some(30)
+        );
+        assert_eq!(kept_days(Keep::For(5 * DAY_MS), DiskPressure::Low, last_days(100)), Some(5));
     }
 
     #[test]

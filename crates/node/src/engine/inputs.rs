@@ -83,7 +83,7 @@ mod tests {
     use hypernode_core::types::network::trust_list::{SignedList, TrustList};
 
     use super::*;
-    use crate::documents::keepers::RestartDocument;
+    use crate::api_types::keepers::RestartDocument;
 
     #[test]
     fn new_core_gets_its_last_record_then_the_settings_then_one_input_for_each_subject() {

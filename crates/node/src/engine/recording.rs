@@ -1,4 +1,4 @@
-//! The files of a recording: all that the core is given, and a digest of each effect
+//! The files of a recording: all that the core is given, and a digest of each output
 //! (`docs/operate/status.md`).
 //!
 //! Each start of the process has a file. After its first line come entries: a length, a checksum,
@@ -27,7 +27,7 @@ use hypernode_core::types::sign::SignState;
 use serde::{Deserialize, Serialize};
 
 pub use recorder::Recorder;
-pub(crate) use recorder::RecordingReader;
+pub(crate) use recorder::RecordingView;
 pub use replay::Difference;
 pub use replay::Replay;
 pub use replay::ReplayError;
@@ -50,8 +50,8 @@ enum Entry {
     /// input that crashes the process is recorded.
     Event(Now, RecordedInput, String),
     /// For the preceding event: the results of secret-key operations, the snapshot parts that were
-    /// read, and the digests of the effects.
-    Outcome(Vec<KeyResult>, Vec<Option<Vec<u8>>>, Vec<EffectDigest>),
+    /// read, and the digests of the outputs.
+    Outcome(Vec<KeyResult>, Vec<Option<Vec<u8>>>, Vec<OutputDigest>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -82,13 +82,13 @@ struct Start {
     is_metered: bool,
 }
 
-/// The fingerprint of an effect: a short label, and the first 8 bytes of its hash.
+/// The fingerprint of an output: a short label, and the first 8 bytes of its hash.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct EffectDigest(String, u64);
+struct OutputDigest(String, u64);
 
 /// Computes the fingerprint of an output. Notes get none, since they change nothing and differ
 /// between versions.
-fn digest(output: &Output) -> Option<EffectDigest> {
+fn digest(output: &Output) -> Option<OutputDigest> {
     let mut hasher = Hasher::new("effect");
     let (name, rest) = match output {
         // Only the supervisor asks for the last three.
@@ -121,7 +121,7 @@ fn digest(output: &Output) -> Option<EffectDigest> {
     };
 
     hash_field(&mut hasher, rest.as_bytes());
-    Some(EffectDigest(name, hasher.finish().leading_u64()))
+    Some(OutputDigest(name, hasher.finish().leading_u64()))
 }
 
 fn hash_field(hasher: &mut Hasher, bytes: &[u8]) {

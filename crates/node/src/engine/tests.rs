@@ -24,18 +24,18 @@ fn now(mono: u64) -> Now {
 
 /// The parts of an engine that knows no block, with its database and its sign state in these
 /// directories.
-pub fn parts(data: &Path, sign: &Path) -> Parts {
+pub fn parts(data: &Path, sign: &Path) -> EngineParts {
     parts_on(Rc::new(Network::test()), data, sign)
 }
 
-fn parts_on(network: Rc<Network>, data: &Path, sign: &Path) -> Parts {
+fn parts_on(network: Rc<Network>, data: &Path, sign: &Path) -> EngineParts {
     let key = SecretKey::from_seed([1; 32]);
     let store = Store::open(data, network.id(), 1 << 20).expect("a new one");
     let guard = SignStateFile::begin(sign, network.id(), key.public()).expect("a new one");
     let limits = Limits::default();
     let listen = Endpoint { ip: Ipv4Addr::LOCALHOST.into(), port: 1 };
     let entry_points = Vec::new();
-    Parts {
+    EngineParts {
         network,
         key,
         built: Timestamp(0),
@@ -73,8 +73,8 @@ fn failing_persist() -> Output {
     persist(&[1; 600])
 }
 
-fn perform(engine: &mut Engine, now: Now, effects: Vec<Output>) -> StepOutcome {
-    engine.perform_outputs(now, effects)
+fn perform(engine: &mut Engine, now: Now, outputs: Vec<Output>) -> StepOutcome {
+    engine.perform_outputs(now, outputs)
 }
 
 fn wake(engine: &mut Engine, now: Now) -> StepOutcome {
@@ -87,7 +87,7 @@ fn assert_core_failed(step: &StepOutcome) {
 }
 
 fn send() -> Output {
-    let message = Rc::new(Message::Ping { nonce: 1 });
+    let message = Rc::new(PeerMessage::Ping { nonce: 1 });
     Output::Send { peers: vec![PeerId(1)], message }
 }
 
@@ -273,7 +273,7 @@ fn node_whose_map_is_full_goes_on_once_it_may_prune() {
     let mut store = Store::open(&dir.path().join("full"), network.id(), 0).unwrap();
     store.limit_map_size(1 << 20);
     let guard = SignStateFile::begin(&dir.path().join("key"), network.id(), key).unwrap();
-    let parts = Parts {
+    let parts = EngineParts {
         network,
         store,
         guard,

@@ -6,7 +6,7 @@ use hypernode_core::contract::note::Note;
 use hypernode_core::types::clock::{Height, Timestamp};
 use hypernode_core::types::hash::TxId;
 
-use crate::documents::{MessageStage, TraceStep};
+use crate::api_types::{MessageStage, TraceStep};
 
 /// How many recent messages, and how many seals, the trace keeps. That takes about a MiB.
 const TRACED_MESSAGES_MAX: usize = 2_048;

@@ -8,8 +8,8 @@ use hypernode_core::node::{Node, TurnView};
 use hypernode_core::report::turns::{TurnCounts, TurnOutcome};
 use hypernode_core::types::clock::Timestamp;
 
+use crate::api_types::TurnsDocument;
 use crate::disk::status_history::{HOUR_MS, HOURS_KEPT};
-use crate::documents::TurnsDocument;
 
 /// The turns of the rounds that were sealed since the process started.
 #[derive(Default)]

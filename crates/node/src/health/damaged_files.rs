@@ -13,9 +13,9 @@ use crate::disk::login_file::LoginFile;
 use crate::disk::repair_note::Repair;
 use crate::disk::restore_file::LastBackup;
 use crate::disk::settings::SettingsFile;
-use crate::disk::small_file::Damage;
+use crate::disk::small_file::DamageOutcome;
 use crate::disk::tokens::TokenFile;
-use crate::disk::{payout_file, way_back};
+use crate::disk::{payout_file, recovery_state};
 
 /// How long the warning about a damaged file lasts.
 const WARNING_MS: u64 = DAY_MS;
@@ -34,7 +34,7 @@ const FILES: [(&str, &str); 17] = [
     ("members-to-drop.json", "Vote again to remove the members that are gone"),
     (payout_file::FILE, "The amounts of your older payouts may be lost, so keep your last backup"),
     ("watched.json", NOTHING_LOST),
-    (way_back::FILE, NOTHING_LOST),
+    (recovery_state::FILE, NOTHING_LOST),
     (WATCHER_FILE, "You may miss some alerts, or get them a second time"),
     ("status.history", "Some of the board's figures from past hours are lost"),
     ("archive-state.json", "The time of the last push to the archive is lost"),
@@ -90,7 +90,7 @@ impl DamagedFiles {
         let files = FILES.iter().map(|file| (data_dir, file)).chain([(updater_dir, &UPDATER_FILE)]);
         for (dir, (name, loss)) in files {
             let path = dir.join(name);
-            let remains = Damage::Lost.remains_of(&path);
+            let remains = DamageOutcome::Lost.remains_of(&path);
             let awaits_owner = MADE_BY_OWNER.contains(name) && remains.exists() && !path.exists();
             let is_reported = *name == WATCHER_FILE && now.mono < self.watcher_warning_end;
             let is_lost = self.is_recent(remains, now) || awaits_owner || is_reported;
@@ -98,7 +98,7 @@ impl DamagedFiles {
             if is_lost && *loss != NOTHING_LOST {
                 losses.push(*loss);
             }
-            let is_repaired = self.is_recent(Damage::Repaired.remains_of(&path), now);
+            let is_repaired = self.is_recent(DamageOutcome::Repaired.remains_of(&path), now);
             is_any_damaged |= is_repaired || is_lost;
         }
 

@@ -15,8 +15,8 @@ use hypernode_rewards::plan::{NextPayoutDocument, is_reader};
 use hypernode_units::date::format_in_words;
 use serde::Deserialize;
 
+use crate::api_types::maintainer::{TimerWallet, WalletReading};
 use crate::disk::json_file;
-use crate::documents::maintainer::{TimerWallet, WalletReading};
 use crate::engine::Engine;
 
 /// The timer runs every ten minutes.

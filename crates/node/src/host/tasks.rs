@@ -12,7 +12,7 @@ use smol::future::FutureExt;
 use smol::{LocalExecutor, Task, Timer};
 
 use super::clock::SystemClock;
-use crate::documents::TaskReport;
+use crate::api_types::TaskReport;
 
 /// A supervised part of the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

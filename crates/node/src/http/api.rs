@@ -19,7 +19,7 @@ use async_net::unix::UnixListener;
 use hypernode_core::contract::event::{Answer, PeerId, Request};
 use hypernode_core::types::clock::Monotonic;
 use hypernode_core::types::hash::hash;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_http::server::{Connection, Connections};
 use rustix::net::sockopt;
 use smol::channel::Sender;
@@ -106,7 +106,7 @@ pub const MEMORY_BYTES: usize = 2
     + stream::ALL_STREAMS_MEMORY_BYTES
     + service::sealed_answers::READ_AHEAD_BYTES_MAX
     + hypernode_core::coin::registry::leavers::DEPARTURES_BYTES
-    + crate::documents::public_list::MEMORY_BYTES
+    + crate::api_types::public_list::MEMORY_BYTES
     + service::notices::MEMORY_BYTES
     + super::page::COMPRESSED_BYTES_MAX
     + APPS_MEMORY_BYTES
@@ -264,7 +264,7 @@ impl Api {
     }
 
     /// Records a message between this node and a peer, for the page's picture of the traffic.
-    pub(crate) fn record_traffic(&self, peer: PeerId, message: &Message, is_sent: bool) {
+    pub(crate) fn record_traffic(&self, peer: PeerId, message: &PeerMessage, is_sent: bool) {
         if self.port.accepting.is_some() {
             let clock = &self.service.handle.context.clock;
             self.service.traffic.borrow_mut().record(clock, peer, is_sent, message);

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_net::TcpStream;
-use hypernode_core::contract::event::{Fault, Input, PeerId};
-use hypernode_core::types::message::{Message, QUORUM_BYTES_MAX};
+use hypernode_core::contract::event::{Blame, Input, PeerId};
+use hypernode_core::types::message::{PeerMessage, QUORUM_BYTES_MAX};
 use hypernode_http::timeout;
 use rustix::buffer::spare_capacity;
 use rustix::net::{RecvFlags, SendFlags, Shutdown};
@@ -21,8 +21,8 @@ use smol::channel::{Receiver, Sender};
 use smol::{Async, LocalExecutor, Task};
 
 use super::byte_count;
-use super::frame::{FrameDecoder, Owed};
-use super::noise::{Channel, Opener, RECORD_PLAIN_MAX, Sealer};
+use super::frame::{ExpectedResponses, FrameDecoder};
+use super::noise::{Channel, RECORD_PLAIN_MAX, RecordDecryptor, RecordEncryptor};
 use super::read_rate_limit::ReadRateLimit;
 use super::send_queue::CountedFrame;
 pub use super::send_queue::{Frame, QueuedBytes};
@@ -42,9 +42,9 @@ pub const CONNECTION_BYTES: usize = READ_BUFFER_BYTES + 4 * RECORD_PLAIN_MAX + 2
 /// What a connection tells the driver.
 pub enum ConnectionEvent {
     /// A received message, and the length of its frame.
-    Message(Rc<Message>, u32),
+    Message(Rc<PeerMessage>, u32),
     /// The connection is over.
-    End(Fault),
+    End(Blame),
 }
 
 /// The channel on which a connection reports received messages and its disconnection.
@@ -61,7 +61,7 @@ type Socket = Async<std::net::TcpStream>;
 pub struct Connection {
     send_queue: Sender<Frame>,
     queued_bytes: Rc<QueuedBytes>,
-    expected_responses: Owed,
+    expected_responses: ExpectedResponses,
     rate_limit: Rc<ReadRateLimit>,
     stream: Arc<Socket>,
     reader: Task<()>,
@@ -70,7 +70,7 @@ pub struct Connection {
 
 /// The peer does not read what we send.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Stuck;
+pub struct QueueFullError;
 
 impl ConnectionEvent {
     fn from_input(input: Input) -> Option<ConnectionEvent> {
@@ -90,7 +90,7 @@ impl<T> Inbox<T> {
         self.events.send((self.peer, event)).await.is_ok()
     }
 
-    async fn report_disconnect(&self, fault: Fault) {
+    async fn report_disconnect(&self, fault: Blame) {
         self.put(Input::Disconnected { peer: self.peer, fault }).await;
     }
 }
@@ -124,7 +124,7 @@ impl Connection {
         let (sender, frames) = smol::channel::unbounded();
         let waiting = Rc::new(waiting);
         let rate_limit = Rc::new(rate_limit);
-        let owed = Owed::default();
+        let owed = ExpectedResponses::default();
         let Channel { sealer, opener, hash: _ } = channel;
 
         let reader = {
@@ -161,18 +161,18 @@ impl Connection {
     }
 
     /// Queues a message, encoded as `frame`.
-    pub fn send(&self, message: &Message, frame: &Frame) -> Result<(), Stuck> {
+    pub fn send(&self, message: &PeerMessage, frame: &Frame) -> Result<(), QueueFullError> {
         self.send_counted(message, &self.queued_bytes.count(frame))
     }
 
     /// Like [`Connection::send`], for a frame that other connections may queue too.
     pub(super) fn send_counted(
         &self,
-        message: &Message,
+        message: &PeerMessage,
         frame: &Rc<CountedFrame>,
-    ) -> Result<(), Stuck> {
+    ) -> Result<(), QueueFullError> {
         if self.waiting() + frame.cost() > SEND_QUEUE_BYTES_MAX {
-            return Err(Stuck);
+            return Err(QueueFullError);
         }
         self.queued_bytes.push(frame);
         // This fails only if the writer task has failed, which reports the disconnection itself.
@@ -219,11 +219,11 @@ impl Connection {
 
 async fn read_loop<T>(
     stream: &Socket,
-    mut opener: Opener,
+    mut opener: RecordDecryptor,
     mut decoder: FrameDecoder,
     inbox: &Inbox<T>,
     rate_limit: &ReadRateLimit,
-) -> Fault {
+) -> Blame {
     let peer = inbox.peer;
     let mut bytes = Vec::new();
     loop {
@@ -233,7 +233,7 @@ async fn read_loop<T>(
         // handshake.
         if let Err(error) = opener.open(&bytes, &mut plain) {
             log::debug!("connection {}: {error}", peer.0);
-            return Fault::Damaged;
+            return Blame::Damaged;
         }
         decoder.push(&plain);
         // Free both buffers now, so that the connection does not hold them while it waits below.
@@ -246,13 +246,13 @@ async fn read_loop<T>(
                     messages += 1;
                     let input = Input::Received { peer, message: Rc::new(message), bytes };
                     if !inbox.put(input).await {
-                        return Fault::None;
+                        return Blame::None;
                     }
                 }
                 Ok(None) => break,
                 Err(error) => {
                     log::debug!("connection {}: {error}", peer.0);
-                    return Fault::Malformed;
+                    return Blame::Malformed;
                 }
             }
         }
@@ -264,7 +264,7 @@ async fn read_loop<T>(
         bytes = receive(stream).await.unwrap_or_default();
         byte_count::count_received(bytes.len());
         if bytes.is_empty() {
-            return Fault::None;
+            return Blame::None;
         }
     }
 }
@@ -282,10 +282,10 @@ async fn receive(stream: &Socket) -> io::Result<Vec<u8>> {
 /// Encrypts one record at a time, so that a long frame for many peers is not copied for each.
 async fn write_loop(
     stream: &Socket,
-    mut sealer: Sealer,
+    mut sealer: RecordEncryptor,
     frames: Receiver<Frame>,
     waiting: &QueuedBytes,
-) -> Result<(), Fault> {
+) -> Result<(), Blame> {
     // Ends when the driver's end is gone and nothing is queued.
     while let Ok(first) = frames.recv().await {
         // The frame with which the next record begins, and how many of its bytes are sent.
@@ -308,7 +308,7 @@ async fn write_loop(
 
             let mut bytes = Vec::new();
             // Encryption fails only when the nonce is exhausted, after 2^64 records.
-            sealer.seal(&plain, &mut bytes).map_err(|_| Fault::None)?;
+            sealer.seal(&plain, &mut bytes).map_err(|_| Blame::None)?;
             // Free the plaintext now, so that a slow peer does not make us hold the data twice.
             drop(plain);
             write_all(stream, &bytes).await?;
@@ -318,17 +318,17 @@ async fn write_loop(
     Ok(())
 }
 
-async fn write_all(stream: &Socket, mut rest: &[u8]) -> Result<(), Fault> {
+async fn write_all(stream: &Socket, mut rest: &[u8]) -> Result<(), Blame> {
     while !rest.is_empty() {
         let send =
             stream.write_with(|socket| Ok(rustix::net::send(socket, rest, SendFlags::NOSIGNAL)?));
         match timeout(WRITE_STALL_TIMEOUT, send).await {
-            None | Some(Ok(0)) => return Err(Fault::Stuck),
+            None | Some(Ok(0)) => return Err(Blame::Stuck),
             Some(Ok(count)) => {
                 byte_count::count_sent(count);
                 rest = &rest[count..];
             }
-            Some(Err(_)) => return Err(Fault::None),
+            Some(Err(_)) => return Err(Blame::None),
         }
     }
     Ok(())

@@ -37,7 +37,9 @@ use std::net::IpAddr;
 use std::rc::Rc;
 
 use hypernode_core::contract::status::EndedPeer;
-use hypernode_core::p2p::peers::{Disconnect, DisconnectHistory, MemberAddresses, before_identity};
+use hypernode_core::p2p::peers::{
+    Disconnect, DisconnectHistory, MemberIps, choose_evicted_stranger,
+};
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::network::Network;
@@ -63,7 +65,7 @@ pub struct ConnectionLimits {
     /// handshake. Invariant: there are at most `PENDING_HANDSHAKES_MAX`.
     pending_handshakes: RefCell<BTreeMap<u64, (IpAddr, Sender<Infallible>)>>,
     last_handshake_id: Cell<u64>,
-    members: RefCell<MemberAddresses>,
+    members: RefCell<MemberIps>,
     handshake_queue: HandshakeQueue,
 }
 
@@ -104,7 +106,7 @@ impl ConnectionLimits {
     }
 
     /// Sets the registered addresses of masternodes, whose handshakes get priority.
-    pub fn set_members(&self, members: MemberAddresses) {
+    pub fn set_members(&self, members: MemberIps) {
         *self.members.borrow_mut() = members;
     }
 
@@ -133,7 +135,7 @@ impl ConnectionLimits {
         pending.insert(number, (ip, sender));
         if pending.len() > PENDING_HANDSHAKES_MAX {
             let all = pending.iter().map(|(number, (ip, _))| (*number, *ip));
-            if let Some(evicted) = before_identity(all, &self.members.borrow()) {
+            if let Some(evicted) = choose_evicted_stranger(all, &self.members.borrow()) {
                 pending.remove(&evicted);
             }
         }

@@ -7,7 +7,7 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use hypernode_core::types::message::{self, FRAME_HEAD, FrameError, Message};
+use hypernode_core::types::message::{self, FRAME_HEAD, FrameError, PeerMessage};
 
 /// The kinds whose frames may be larger than control messages.
 const BODIES_FRAME_KIND: u8 = 10;
@@ -19,7 +19,7 @@ const HISTORY_PAGE_FRAME_KIND: u8 = 101;
 /// The large answers that a peer owes us. Shared between the side that sends and the side that
 /// reads.
 #[derive(Clone, Default)]
-pub struct Owed(Rc<OwedAnswers>);
+pub struct ExpectedResponses(Rc<OwedAnswers>);
 
 #[derive(Default)]
 struct OwedAnswers {
@@ -32,7 +32,7 @@ struct OwedAnswers {
 
 /// Collects plaintext and hands out messages.
 pub struct FrameDecoder {
-    expected_responses: Owed,
+    expected_responses: ExpectedResponses,
     buffer: Vec<u8>,
     /// The length of the consumed prefix of `buffer`. Invariant: `consumed_bytes <= buffer.len()`.
     consumed_bytes: usize,
@@ -51,15 +51,15 @@ pub enum DecodeError {
     Unasked(u8),
 }
 
-impl Owed {
+impl ExpectedResponses {
     /// If an outgoing message requests a large response, allows the peer to send one.
-    pub fn asked(&self, message: &Message) {
+    pub fn asked(&self, message: &PeerMessage) {
         let count = match message {
-            Message::WantHeaders { .. } | Message::WantAncestors { .. } => &self.0.headers,
-            Message::WantBodies { .. } => &self.0.bodies,
-            Message::WantSeals { .. } => &self.0.seals,
-            Message::WantState { .. } => &self.0.states,
-            Message::WantPast { .. } => &self.0.history_pages,
+            PeerMessage::WantHeaders { .. } | PeerMessage::WantAncestors { .. } => &self.0.headers,
+            PeerMessage::WantBodies { .. } => &self.0.bodies,
+            PeerMessage::WantSeals { .. } => &self.0.seals,
+            PeerMessage::WantState { .. } => &self.0.states,
+            PeerMessage::WantPast { .. } => &self.0.history_pages,
             _ => return,
         };
         count.set(count.get().saturating_add(1));
@@ -84,7 +84,7 @@ impl Owed {
 
 impl FrameDecoder {
     /// Creates a decoder for a new stream.
-    pub fn new(expected_responses: Owed) -> FrameDecoder {
+    pub fn new(expected_responses: ExpectedResponses) -> FrameDecoder {
         FrameDecoder {
             expected_responses,
             buffer: Vec::new(),
@@ -109,7 +109,7 @@ impl FrameDecoder {
     }
 
     /// The next message and the bytes of its frame; nothing when more plaintext is needed.
-    pub fn take(&mut self) -> Result<Option<(Message, u32)>, DecodeError> {
+    pub fn take(&mut self) -> Result<Option<(PeerMessage, u32)>, DecodeError> {
         loop {
             debug_assert!(self.bytes_to_skip == 0 || self.current_kind_and_length.is_none());
             let rest = &self.buffer[self.consumed_bytes..];
@@ -131,7 +131,7 @@ impl FrameDecoder {
                     return Err(DecodeError::Unasked(kind));
                 }
                 self.consumed_bytes += FRAME_HEAD;
-                if Message::is_skipped(kind) {
+                if PeerMessage::is_skipped(kind) {
                     // A later version may send kinds that we do not know. Their bodies are dropped as
                     // they arrive.
                     self.bytes_to_skip = length;
@@ -142,7 +142,7 @@ impl FrameDecoder {
             };
 
             let Some(body) = rest.get(..length) else { return Ok(None) };
-            let message = Message::from_body(kind, body).map_err(DecodeError::Frame)?;
+            let message = PeerMessage::from_body(kind, body).map_err(DecodeError::Frame)?;
 
             self.consumed_bytes += length;
             self.current_kind_and_length = None;
@@ -163,12 +163,12 @@ mod tests {
 
     use super::*;
 
-    fn ping(nonce: u64) -> Message {
-        Message::Ping { nonce }
+    fn ping(nonce: u64) -> PeerMessage {
+        PeerMessage::Ping { nonce }
     }
 
     fn decoder(plain: &[u8]) -> FrameDecoder {
-        let mut decoder = FrameDecoder::new(Owed::default());
+        let mut decoder = FrameDecoder::new(ExpectedResponses::default());
         decoder.push(plain);
         decoder
     }
@@ -229,7 +229,8 @@ mod tests {
             signature,
         };
         let proposal = Proposal { vote, checkpoint, prepared: Some(quorum.clone()) };
-        for message in [Message::Prepared(Box::new(quorum)), Message::Proposal(Box::new(proposal))]
+        for message in
+            [PeerMessage::Prepared(Box::new(quorum)), PeerMessage::Proposal(Box::new(proposal))]
         {
             let frame = message.to_frame();
             let bytes = frame.len() - FRAME_HEAD;
@@ -247,8 +248,8 @@ mod tests {
     fn large_answer_is_accepted_once_per_question() {
         let mut decoder = decoder(&[]);
         let above = Point { height: Height(1), hash: BlockHash(Hash([1; 32])) };
-        decoder.expected_responses.asked(&Message::WantHeaders { request: 1, above });
-        let answer = Message::Headers { request: 1, headers: Vec::new() };
+        decoder.expected_responses.asked(&PeerMessage::WantHeaders { request: 1, above });
+        let answer = PeerMessage::Headers { request: 1, headers: Vec::new() };
         decoder.push(&answer.to_frame());
         assert_eq!(decoder.take(), Ok(Some((answer.clone(), 7))));
         decoder.push(&answer.to_frame());

@@ -20,7 +20,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use hypernode_core::p2p::peers::MemberAddresses;
+use hypernode_core::p2p::peers::MemberIps;
 use hypernode_core::types::endpoint::subnet;
 use hypernode_http::signal::WakeSignal;
 use smol::Timer;
@@ -43,7 +43,7 @@ struct AddressGroup {
 }
 
 impl AddressGroup {
-    fn of(ip: IpAddr, members: &MemberAddresses) -> AddressGroup {
+    fn of(ip: IpAddr, members: &MemberIps) -> AddressGroup {
         let is_member = members.contains_key(&ip);
         AddressGroup { is_member, ip: if is_member { ip } else { subnet(ip) } }
     }
@@ -88,7 +88,7 @@ impl HandshakeQueue {
 
     /// Lets waiting handshakes proceed at a limited rate, and never returns. `members` returns the
     /// registered addresses of masternodes.
-    pub async fn give(&self, members: impl Fn() -> MemberAddresses) {
+    pub async fn give(&self, members: impl Fn() -> MemberIps) {
         let mut bucket = TokenBucket::new(now(), HANDSHAKE_RATE.burst);
         let mut forget_at = now() + TURN_COUNT_RESET_INTERVAL;
         loop {
@@ -107,7 +107,7 @@ impl HandshakeQueue {
         }
     }
 
-    fn pop_next_waiter(&self, members: &MemberAddresses) -> Option<Sender<()>> {
+    fn pop_next_waiter(&self, members: &MemberIps) -> Option<Sender<()>> {
         let mut waiting = self.waiting.borrow_mut();
         let mut recent_turns = self.recent_turns.borrow_mut();
         let waiters =

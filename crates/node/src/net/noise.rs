@@ -3,8 +3,8 @@
 //! `u16 length ‖ ciphertext`.
 //!
 //! No sockets and no time here. Who a peer is, is not settled here either: static keys are fresh in
-//! each process, and the identity is signed over the hash of the handshake. A [`Sealer`] and an
-//! [`Opener`] of one channel count their own records, so that reading and writing need not take
+//! each process, and the identity is signed over the hash of the handshake. A [`RecordEncryptor`] and an
+//! [`RecordDecryptor`] of one channel count their own records, so that reading and writing need not take
 //! turns.
 
 use std::cmp::Ordering;
@@ -94,19 +94,19 @@ pub struct Handshake {
 pub struct Channel {
     /// Hash of the handshake: the same on both sides, and on no other connection.
     pub hash: Hash,
-    pub sealer: Sealer,
-    pub opener: Opener,
+    pub sealer: RecordEncryptor,
+    pub opener: RecordDecryptor,
 }
 
 /// Turns plaintext into records.
-pub struct Sealer {
+pub struct RecordEncryptor {
     state: Rc<StatelessTransportState>,
     records_encrypted: u64,
 }
 
 /// Turns records, in whatever pieces they come, into plaintext. Holds at most one record beyond
 /// what it was given.
-pub struct Opener {
+pub struct RecordDecryptor {
     state: Rc<StatelessTransportState>,
     records_decrypted: u64,
     input: Vec<u8>,
@@ -327,13 +327,14 @@ impl Handshake {
         let hash = noise.get_handshake_hash().try_into().expect("BLAKE2s has 32 bytes");
         let state = noise.into_stateless_transport_mode().map_err(|_| NoiseError::Handshake)?;
         let state = Rc::new(state);
-        let sealer = Sealer { state: Rc::clone(&state), records_encrypted: 0 };
-        let opener = Opener { state, records_decrypted: 0, input: std::mem::take(&mut self.input) };
+        let sealer = RecordEncryptor { state: Rc::clone(&state), records_encrypted: 0 };
+        let opener =
+            RecordDecryptor { state, records_decrypted: 0, input: std::mem::take(&mut self.input) };
         Ok(Channel { hash: Hash(hash), sealer, opener })
     }
 }
 
-impl Sealer {
+impl RecordEncryptor {
     /// Appends the records of this plaintext to `out`.
     pub fn seal(&mut self, plain: &[u8], out: &mut Vec<u8>) -> Result<(), NoiseError> {
         for piece in plain.chunks(RECORD_PLAIN_MAX) {
@@ -351,7 +352,7 @@ impl Sealer {
     }
 }
 
-impl Opener {
+impl RecordDecryptor {
     /// The number of records decrypted so far.
     pub fn records(&self) -> u64 {
         self.records_decrypted

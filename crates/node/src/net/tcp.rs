@@ -11,14 +11,14 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 
 use async_net::TcpListener;
-use hypernode_core::contract::discovery::DialFailure;
-use hypernode_core::contract::event::{Fault, Input, PeerId};
-use hypernode_core::p2p::peers::MemberAddresses;
+use hypernode_core::contract::discovery::DialError;
+use hypernode_core::contract::event::{Blame, Input, PeerId};
+use hypernode_core::p2p::peers::MemberIps;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::relay::Ticket;
-use hypernode_core::types::message::{BODIES_BYTES_MAX, Message, QUORUM_BYTES_MAX};
+use hypernode_core::types::message::{BODIES_BYTES_MAX, PeerMessage, QUORUM_BYTES_MAX};
 use smol::channel::{Receiver, Sender};
 use smol::future::FutureExt;
 use smol::{Async, LocalExecutor, Task};
@@ -39,7 +39,7 @@ mod socket;
 #[cfg(test)]
 mod tests;
 
-use patience::Patience;
+use patience::HandshakeTimeouts;
 pub(crate) use relay::BUFFER_MEMORY_BYTES_MAX as RELAY_BYTES;
 use relay::Relays;
 use setup::{DialSource, EncryptedSocket, HandshakeContext, SetupEvent};
@@ -101,7 +101,7 @@ impl Tcp {
             key: StaticKey::generate(),
             setup_events: setup_sender,
             refused: Refused::default(),
-            patience: Patience::default(),
+            patience: HandshakeTimeouts::default(),
         };
         Tcp {
             executor: Rc::clone(executor),
@@ -154,7 +154,7 @@ impl Tcp {
     }
 
     /// Sets the registered addresses of masternodes, whose handshakes get priority.
-    pub fn set_members(&self, members: MemberAddresses) {
+    pub fn set_members(&self, members: MemberIps) {
         self.limits.set_members(members);
     }
 
@@ -260,9 +260,9 @@ impl Tcp {
             Some(slot) => {
                 self.spawn_attempt(setup::dial(Rc::clone(&self.context), from, endpoint, slot))
             }
-            None => self
-                .pending_events
-                .push_back(Input::DialFailed { endpoint, why: DialFailure::Busy }),
+            None => {
+                self.pending_events.push_back(Input::DialFailed { endpoint, why: DialError::Busy })
+            }
         }
     }
 
@@ -280,7 +280,7 @@ impl Tcp {
 
     /// Queues a message for these peers. One that does not keep up is dropped, and `Disconnected`
     /// follows.
-    pub fn send(&mut self, peers: &[PeerId], message: &Message) {
+    pub fn send(&mut self, peers: &[PeerId], message: &PeerMessage) {
         let frame = CountedFrame::new(Rc::new(message.to_frame()), &self.total_queued_bytes);
         for peer in peers {
             let Some((connection, _)) = self.connections.get(peer) else { continue };
@@ -300,7 +300,7 @@ impl Tcp {
     fn drop_stuck(&mut self, peer: PeerId) {
         if let Some((connection, _)) = self.connections.remove(&peer) {
             connection.abandon();
-            self.pending_events.push_back(Input::Disconnected { peer, fault: Fault::Stuck });
+            self.pending_events.push_back(Input::Disconnected { peer, fault: Blame::Stuck });
         }
     }
 

@@ -1,5 +1,5 @@
 //! A change of the registration that the holder has begun. Only the goal is saved. How far it has
-//! come is always read from the ledger (`documents/change.rs`).
+//! come is always read from the ledger (`api_types/change.rs`).
 
 use hypernode_core::contract::event::IntendedRegistration;
 use serde::{Deserialize, Serialize};

@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::sync::LazyLock;
 
-use hypernode_core::contract::event::{Input, Output, PeerId, Request, RequestId, WriteOrder};
+use hypernode_core::contract::event::{Input, Output, PeerId, Request, RequestId, WriteRequest};
 use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::contract::limits::Limits;
-use hypernode_core::contract::tables::{Batch, Reader, Table};
+use hypernode_core::contract::tables::{Batch, DbView, Table};
 use hypernode_core::node::{Node, Setup};
 use hypernode_core::rules::figures::Figures;
 use hypernode_core::search::record::NewRecord;
@@ -22,7 +22,9 @@ use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::{Hash, hash};
 use hypernode_core::types::key::{SecretKey, Verifier};
 use hypernode_core::types::network::Network;
-use hypernode_core::types::pow::{COIN, Order, OrderKind, PowAddress, PowBlock, PowRow};
+use hypernode_core::types::pow::{
+    COIN, PowAddress, PowBlock, PowRow, RegistryRequest, RegistryRequestKind,
+};
 use hypernode_core::types::sign::SignState;
 
 use crate::book::tests::report;
@@ -159,7 +161,7 @@ impl Disk {
     }
 }
 
-impl Reader for Disk {
+impl DbView for Disk {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
         self.0.get(&(table, key.to_vec())).cloned()
     }
@@ -282,10 +284,10 @@ impl Mesh {
     /// Gives a member its collateral, registers it, and switches its board on.
     fn register(&mut self, member: u8, weight: u8, rewards_to: PowAddress) {
         let owner = reward(member);
-        let order = Order {
+        let order = RegistryRequest {
             height: i64::try_from(self.ledger.len()).unwrap() + 1,
             sender: owner.to_string(),
-            kind: OrderKind::Register,
+            kind: RegistryRequestKind::Register,
             data: format!("{}:{},reward={rewards_to}", endpoint(member), address(member)),
         };
         self.unmined.push(PowRow {
@@ -328,7 +330,7 @@ impl Mesh {
     /// Hands a record to a member's node. It is sealed by the end of the next round that passes.
     pub(crate) fn write(&mut self, member: u8, record: NewRecord) {
         let NewRecord { topic, content, number } = record;
-        let request = Request::Write(Box::new(WriteOrder { topic, content, number, key: None }));
+        let request = Request::Write(Box::new(WriteRequest { topic, content, number, key: None }));
         self.step(member, Input::Wake, vec![(RequestId(0), request)]);
     }
 

@@ -7,7 +7,7 @@
 use hypernode_core::types::clock::{DAY_MS, Timestamp};
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::watch::Delivery;
-use hypernode_node::documents::OwnerDocument;
+use hypernode_node::api_types::OwnerDocument;
 use serde::{Deserialize, Serialize};
 
 use super::message::{Envelope, Source};

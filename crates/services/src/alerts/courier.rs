@@ -1,6 +1,6 @@
 //! Sends the messages that the queue has released, each on a thread of its own.
 
-use hypernode_base::text::output::print_stderr;
+use hypernode_cli_support::text::output::print_stderr;
 use hypernode_core::types::text::plain;
 use smol::channel::{self, Receiver};
 

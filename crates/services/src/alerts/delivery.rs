@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use std::{env, fs};
 
 use ct_codecs::{Base64, Encoder};
-use hypernode_base::exit::Exit;
-use hypernode_base::input::api::non_empty_env_var;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::api::non_empty_env_var;
 use hypernode_core::homes::alert_limits::SEND_MS_MAX;
 use hypernode_node::outbound::curl::{Curl, format_ip};
 use hypernode_node::outbound::{instant, memory_file};

@@ -8,7 +8,7 @@ use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::text::plain;
 use hypernode_core::types::watch::Occasion;
-use hypernode_node::documents::{NoticeDocument, OwnerDocument};
+use hypernode_node::api_types::{NoticeDocument, OwnerDocument};
 use hypernode_units::date;
 use serde::{Deserialize, Serialize};
 
@@ -41,7 +41,7 @@ pub enum Event {
 
 /// A message for an owner.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Message {
+pub struct OwnerMessage {
     pub event: Event,
     /// The member that the message is about, if any.
     pub member: Option<String>,
@@ -53,7 +53,7 @@ pub struct Message {
 /// A message with its recipient.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Envelope {
-    pub message: Message,
+    pub message: OwnerMessage,
     pub subject: String,
     /// The member whose owner gets the message, or `None` for our own owner.
     pub recipient: Option<String>,
@@ -80,7 +80,7 @@ pub enum Source {
 
 impl Envelope {
     /// Addresses a message of the outbox to our own owner.
-    pub(crate) fn new(message: Message, contact: Option<Contact>) -> Envelope {
+    pub(crate) fn new(message: OwnerMessage, contact: Option<Contact>) -> Envelope {
         let member = message.member.as_deref().unwrap_or_default();
         let subject = default_subject(&message.event.to_string(), member);
         Envelope { message, subject, recipient: None, contact, source: Source::Outbox }
@@ -94,7 +94,7 @@ impl Envelope {
             Occasion::Back => Event::MemberBack,
             Occasion::Test => Event::Test,
         };
-        let message = Message { event, member: Some(member.clone()), at: at.0 / 1000, text };
+        let message = OwnerMessage { event, member: Some(member.clone()), at: at.0 / 1000, text };
         Envelope {
             recipient: (!notice.own).then(|| member.clone()),
             source: Source::Notice(notice.public_key, notice.event),
@@ -130,7 +130,7 @@ impl Envelope {
     }
 }
 
-impl Message {
+impl OwnerMessage {
     /// Formats the message as a line with its time.
     pub fn line(&self) -> String {
         format!("{}  {}", date::format_to_second(Timestamp::from_secs(self.at)), plain(&self.text))
@@ -171,7 +171,7 @@ mod tests {
         };
         let alert = |event, text: &str| {
             let member = Some(owner.member.clone());
-            let message = Message { event, member, at: 0, text: text.to_owned() };
+            let message = OwnerMessage { event, member, at: 0, text: text.to_owned() };
             let named = Envelope::new(message, None).with_board_name(&owner);
             assert_eq!(named.message.member.as_deref(), Some("B39X"), "programs get the address");
             [named.subject, named.message.text]

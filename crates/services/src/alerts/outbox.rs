@@ -17,7 +17,7 @@ use hypernode_core::types::contact::Contact;
 use hypernode_core::types::watch::Delivery;
 use serde::{Deserialize, Serialize};
 
-use super::message::{Event, Message};
+use super::message::{Event, OwnerMessage};
 
 /// How many messages about the past wait at most. Those about the present are bounded by what can
 /// be wrong at once.
@@ -33,7 +33,7 @@ pub(crate) struct Outbox {
     counts: BTreeMap<String, (u64, u32)>,
     /// The message that is in the queue. It stays in `waiting` until it has arrived.
     #[serde(skip)]
-    sending: Option<Message>,
+    sending: Option<OwnerMessage>,
     /// Whether the sender has said that it needs a contact.
     #[serde(skip)]
     pub has_no_contact: bool,
@@ -42,7 +42,7 @@ pub(crate) struct Outbox {
 #[derive(Debug, Serialize, Deserialize)]
 struct Waiting {
     #[serde(flatten)]
-    message: Message,
+    message: OwnerMessage,
     /// The key of the condition that the message reports, or `None` once that has ended.
     condition: Option<String>,
     #[serde(default)]
@@ -58,7 +58,12 @@ struct Waiting {
 impl Outbox {
     /// Queues the alarm for a `condition`, or without one a message about the past. Of those, the
     /// oldest is dropped if there are too many.
-    pub(crate) fn push(&mut self, condition: Option<&str>, message: Message, except: &[Contact]) {
+    pub(crate) fn push(
+        &mut self,
+        condition: Option<&str>,
+        message: OwnerMessage,
+        except: &[Contact],
+    ) {
         self.waiting.push_back(Waiting {
             message,
             condition: condition.map(str::to_owned),
@@ -77,8 +82,8 @@ impl Outbox {
     pub(crate) fn end_condition(
         &mut self,
         condition: &str,
-        all_clear: Option<Message>,
-        report: Option<Message>,
+        all_clear: Option<OwnerMessage>,
+        report: Option<OwnerMessage>,
         except: &[Contact],
     ) {
         let alarm =
@@ -122,7 +127,7 @@ impl Outbox {
         now: u64,
         is_muted: bool,
         doubted: &[String],
-        offer: impl FnOnce(Message, &[Contact]) -> bool,
+        offer: impl FnOnce(OwnerMessage, &[Contact]) -> bool,
     ) {
         if self.sending.is_some() {
             return;
@@ -149,7 +154,7 @@ impl Outbox {
         now: u64,
         doubted: &[String],
         contacts: &[Contact],
-        mut take: impl FnMut(&Message, Option<&str>, &Contact) -> bool,
+        mut take: impl FnMut(&OwnerMessage, Option<&str>, &Contact) -> bool,
     ) {
         let is_muted = false;
         self.mark_held(now, is_muted, doubted);
@@ -181,7 +186,7 @@ impl Outbox {
     pub(crate) fn put_back(
         &mut self,
         condition: Option<&str>,
-        message: Message,
+        message: OwnerMessage,
         except: &[Contact],
     ) {
         match self.waiting.iter_mut().find(|waiting| waiting.message == message) {
@@ -215,13 +220,13 @@ impl Outbox {
         is_muted || self.has_no_contact || is_doubted || is_over_limit
     }
 
-    fn left_today(&self, message: &Message) -> u32 {
+    fn left_today(&self, message: &OwnerMessage) -> u32 {
         let sent = self.counts.get(&rate_limit_key(message)).map_or(0, |(_, count)| *count);
         daily_max(message.event).saturating_sub(sent)
     }
 
     /// Counts a message towards the daily limit. Those that wait past the limit begin to wait anew.
-    fn count(&mut self, now: u64, message: &Message) {
+    fn count(&mut self, now: u64, message: &OwnerMessage) {
         let key = rate_limit_key(message);
         for waiting in &mut self.waiting {
             if rate_limit_key(&waiting.message) == key {
@@ -253,7 +258,7 @@ impl Outbox {
     }
 }
 
-fn rate_limit_key(message: &Message) -> String {
+fn rate_limit_key(message: &OwnerMessage) -> String {
     format!("{} {}", message.event, message.member.as_deref().unwrap_or_default())
 }
 
@@ -274,12 +279,12 @@ fn daily_max(event: Event) -> u32 {
 mod tests {
     use super::*;
 
-    fn message(event: Event, at: u64) -> Message {
-        Message { event, member: Some("ben".to_owned()), at, text: String::new() }
+    fn message(event: Event, at: u64) -> OwnerMessage {
+        OwnerMessage { event, member: Some("ben".to_owned()), at, text: String::new() }
     }
 
     /// Ends a condition. Its report has the time 9.
-    fn end(outbox: &mut Outbox, condition: &str, all_clear: Message) {
+    fn end(outbox: &mut Outbox, condition: &str, all_clear: OwnerMessage) {
         outbox.end_condition(condition, Some(all_clear), Some(message(Event::Over, 9)), &[]);
     }
 

@@ -9,7 +9,7 @@ use hypernode_core::homes::alert_limits::{MONITOR_RETRY_MS, RETRY_MS, SEND_MS_MA
 use hypernode_core::types::clock::DAY_MS;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::watch::{Delivery, SendingReport};
-use hypernode_node::documents::OwnerDocument;
+use hypernode_node::api_types::OwnerDocument;
 
 use super::delivery::SendResult;
 use super::message::{Envelope, Source};
@@ -268,13 +268,14 @@ impl FailedAttempt {
 
 #[cfg(test)]
 mod tests {
-    use super::super::message::{Event, Message};
+    use super::super::message::{Event, OwnerMessage};
     use super::*;
 
     #[test]
     fn failed_message_is_reported_and_tried_ever_more_seldom() {
         let mut queue = AlertQueue::new(Quota::default());
-        let message = Message { event: Event::CutOff, member: None, at: 7, text: String::new() };
+        let message =
+            OwnerMessage { event: Event::CutOff, member: None, at: 7, text: String::new() };
         let mut tries = Vec::new();
         for now in 0..1_000 {
             if queue.offer(now, Envelope::new(message.clone(), None)) {

@@ -190,14 +190,14 @@ mod tests {
     use hypernode_core::types::contact::Contact;
     use hypernode_core::types::hash::Hash;
 
-    use super::super::message::Message;
+    use super::super::message::OwnerMessage;
     use super::*;
 
     const NTFY: &str = "https://ntfy.sh/topic";
 
     /// A message to the owner of a board, or else to our own, about something that began at `at`.
     fn letter(board: Option<u64>, event: Event, at: u64, contact: &str) -> Envelope {
-        let message = Message { event, member: None, at, text: String::new() };
+        let message = OwnerMessage { event, member: None, at, text: String::new() };
         let recipient = board.map(|number| format!("board {number}"));
         Envelope { recipient, ..Envelope::new(message, Contact::parse(contact).ok()) }
     }

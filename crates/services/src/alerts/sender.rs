@@ -27,9 +27,9 @@ use std::path::{Path, PathBuf};
 use std::process;
 use std::time::{Duration, Instant};
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::api::non_empty_env_var;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::api::non_empty_env_var;
 use hypernode_core::homes::alert_limits::SEND_MS_MAX;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::text::plain;
@@ -40,7 +40,7 @@ use hypernode_node::settings::providers::{Webhook, shorten};
 use rustix::fs::{Access, access};
 
 use super::delivery::{Action, SendResult, run_program};
-use super::message::{Envelope, Message, default_subject};
+use super::message::{Envelope, OwnerMessage, default_subject};
 
 /// So much of an error is reported to the node.
 const ERROR_BYTES_MAX: usize = 200;
@@ -64,7 +64,7 @@ impl Sender {
     }
 
     /// Sends through the program at `path`, which must be executable.
-    pub fn with_program(path: &Path, can_check: bool) -> Result<Sender, Failure> {
+    pub fn with_program(path: &Path, can_check: bool) -> Result<Sender, CommandError> {
         // Without its directory, `timeout` would look for it on the PATH.
         let whole = std::path::absolute(path).ok();
         let Some(path) =
@@ -72,7 +72,7 @@ impl Sender {
         else {
             let message =
                 format!("--on-change: {} is no program that can be started", path.display());
-            return Err(Failure::new(Exit::Usage, "no_program", message).action(
+            return Err(CommandError::new(Exit::Usage, "no_program", message).action(
                 "name its whole path, such as /usr/lib/hypernode/tell, and `chmod +x` it",
             ));
         };
@@ -136,7 +136,7 @@ impl Sender {
         action: Action,
         to: &str,
         ip: Option<IpAddr>,
-        message: Option<&Message>,
+        message: Option<&OwnerMessage>,
         deadline: Instant,
     ) -> SendResult {
         let Some(program) = &self.program else { return action.run(to, ip, deadline) };
@@ -151,7 +151,7 @@ impl Sender {
                     command.env("HN_SUBJECT", subject).env("HN_TEXT", text)
                 }
             };
-            if let Some(Message { event, member, at, .. }) = message {
+            if let Some(OwnerMessage { event, member, at, .. }) = message {
                 command.env("HN_EVENT", event.to_string()).env("HN_TIME", at.to_string());
                 command.env("HN_MEMBER", member.as_deref().unwrap_or_default());
             }

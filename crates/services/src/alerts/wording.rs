@@ -3,7 +3,7 @@
 
 use hypernode_core::homes::line::VerdictKind;
 use hypernode_core::types::clock::Timestamp;
-use hypernode_node::documents::OwnerDocument;
+use hypernode_node::api_types::OwnerDocument;
 use hypernode_units::local_time::LocalTime;
 use hypernode_units::time_zone;
 use jiff::tz::TimeZone;

@@ -12,12 +12,12 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::config::raw::Raw;
-use hypernode_base::input::config::{self, CONFIG_FILE_NAME, Layers};
-use hypernode_base::input::{file, network_file, secret, stored_toml};
-use hypernode_base::text::output::print_stderr;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::config::raw::Raw;
+use hypernode_cli_support::input::config::{self, CONFIG_FILE_NAME, Layers};
+use hypernode_cli_support::input::{file, network_file, secret, stored_toml};
+use hypernode_cli_support::text::output::print_stderr;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::SecretKey;
 use hypernode_node::disk::draft::Draft;
@@ -25,7 +25,8 @@ use hypernode_node::disk::file_io::{default_unless_shortage, if_found, read_smal
 use hypernode_node::disk::settings::{self, SettingsFile};
 use hypernode_node::disk::small_file::{COPY_EXTENSION, SmallFile};
 use hypernode_node::disk::{
-    carried_evidence, directory, key_copy, last_record_file, sign_state_file, toml_error, way_back,
+    carried_evidence, directory, key_copy, last_record_file, recovery_state, sign_state_file,
+    toml_error,
 };
 use hypernode_node::http::api::node_change::MEMBERS_TO_DROP_FILE;
 use hypernode_node::settings::SettingKey;
@@ -37,7 +38,7 @@ use super::{
     KEY_FILE, NETWORK_FILE, NextFolder, Plan, copy, free_number, lock, move_if_found, old_folder,
     read_failure, repair, write_private,
 };
-use crate::first_boot::wish_files::{Progress, WishFiles};
+use crate::first_boot::setup_files::{Progress, SetupFiles};
 use crate::new_node::DATA_DIR_NAME;
 
 /// What belongs to one network in the data directory. All else belongs to the owner, and stays.
@@ -51,7 +52,7 @@ const NETWORK_DATA: &[&str] = &[
     "ledger.summary",
     "archive-state.json",
     MEMBERS_TO_DROP_FILE,
-    way_back::FILE,
+    recovery_state::FILE,
     carried_evidence::FILE,
 ];
 /// What belongs to one key in the directory of the sign state.
@@ -70,14 +71,14 @@ pub enum Installed {
     /// It is carried out, or there was none.
     All,
     /// It has failed before it replaced a file, and is dropped.
-    GivenUp(Failure),
+    GivenUp(CommandError),
 }
 
 /// Carries out the change that the node has prepared, if there is one.
 ///
 /// A failure from which the old node can run on drops the plan, and gives [`Installed::GivenUp`].
 /// After an `Err` the plan stays, so that the next start finishes it.
-pub fn all(layers: &Layers) -> Result<Installed, Failure> {
+pub fn all(layers: &Layers) -> Result<Installed, CommandError> {
     let next = NextFolder::in_dir(&layers.sign_state_dir());
     match find_plan(layers, &next) {
         Ok(None) => Ok(Installed::All),
@@ -97,7 +98,7 @@ pub fn all(layers: &Layers) -> Result<Installed, Failure> {
 
 /// The plan, also if its file was lost in the middle of starting over. The old node cannot run on
 /// then, since it has the new key already. After any other change that was cut short, it can.
-fn find_plan(layers: &Layers, next: &NextFolder) -> Result<Option<Plan>, Failure> {
+fn find_plan(layers: &Layers, next: &NextFolder) -> Result<Option<Plan>, CommandError> {
     let failure = match next.read_plan() {
         Ok(plan) => return Ok(plan),
         Err(failure) => failure,
@@ -114,7 +115,7 @@ fn find_plan(layers: &Layers, next: &NextFolder) -> Result<Option<Plan>, Failure
 }
 
 /// Lets the key wait for the members' answers. Opening the sign state takes the node's lock.
-fn sign_again(layers: &Layers, next: &NextFolder) -> Result<Installed, Failure> {
+fn sign_again(layers: &Layers, next: &NextFolder) -> Result<Installed, CommandError> {
     let has_kept_chain = true;
     let marked = repair::begin_wait(layers, has_kept_chain)
         .and_then(|()| repair::mark_sign_state_incomplete(layers));
@@ -132,7 +133,7 @@ fn replace_node_files(
     layers: &Layers,
     next: &NextFolder,
     plan: Plan,
-) -> Result<Installed, Failure> {
+) -> Result<Installed, CommandError> {
     let lock_file = layers.sign_state_dir().join(sign_state_file::LOCK_FILE);
     let _lock = lock(&lock_file, "this node runs already")?;
 
@@ -162,7 +163,7 @@ fn replace_node_files(
 }
 
 /// Installs only the key, the network file and the configuration of a prepared change.
-pub fn configuration(layers: &Layers) -> Result<(), Failure> {
+pub fn configuration(layers: &Layers) -> Result<(), CommandError> {
     let next = NextFolder::in_dir(&layers.sign_state_dir());
     // The node's own start reports a damaged plan.
     match find_plan(layers, &next).unwrap_or_default() {
@@ -178,13 +179,13 @@ pub(crate) fn is_starting_over(layers: &Layers) -> bool {
     matches!(find_plan(layers, &next), Ok(Some(Plan::StartOver(_))))
 }
 
-fn finish(next: &NextFolder) -> Result<Installed, Failure> {
+fn finish(next: &NextFolder) -> Result<Installed, CommandError> {
     next.clear()?;
     Ok(Installed::All)
 }
 
 /// Lets the old node run on, with the reason on its page.
-fn give_up(next: &NextFolder, failure: Failure) -> Result<Installed, Failure> {
+fn give_up(next: &NextFolder, failure: CommandError) -> Result<Installed, CommandError> {
     let message = format!("nothing was changed: {}", failure.message_and_advice());
     print_stderr(&message);
     next.clear()?;
@@ -192,12 +193,12 @@ fn give_up(next: &NextFolder, failure: Failure) -> Result<Installed, Failure> {
     // The node runs on without the reason if there is no room for it.
     let progress = Progress::Failed { code: "not_installed".into(), message };
     if directory::make(&next.0).is_ok() {
-        let _ = WishFiles::in_dir(&next.0).report(&progress);
+        let _ = SetupFiles::in_dir(&next.0).report(&progress);
     }
     Ok(Installed::GivenUp(failure))
 }
 
-fn keep_configuration(layers: &Layers) -> Result<(), Failure> {
+fn keep_configuration(layers: &Layers) -> Result<(), CommandError> {
     let config = layers.file.clone().unwrap_or_else(|| config::FILE.into());
     LastGood::save(&config, &Layers::read(Some(&config))?)
 }
@@ -208,7 +209,7 @@ fn new_configuration(
     layers: &Layers,
     next: &NextFolder,
     plan: Plan,
-) -> Result<Vec<(PathBuf, String)>, Failure> {
+) -> Result<Vec<(PathBuf, String)>, CommandError> {
     let config = layers.file.clone().unwrap_or_else(|| config::FILE.into());
     match plan {
         Plan::ReplaceKey => return Ok(vec![(layers.key(), read_new_key(next)?)]),
@@ -238,7 +239,7 @@ fn new_configuration(
     Ok(vec![(layers.key(), key), (beside, network), (config, text)])
 }
 
-fn read_new_key(next: &NextFolder) -> Result<String, Failure> {
+fn read_new_key(next: &NextFolder) -> Result<String, CommandError> {
     let key = file::read(&next.join(KEY_FILE), TEXT_BYTES_MAX, "key")?;
     secret::parse(&key, "the new key")?;
     Ok(key)
@@ -279,7 +280,7 @@ fn is_key(text: &str) -> bool {
 }
 
 /// Replaces the files that differ, and none of them if one is in a folder that we cannot write.
-fn replace_files(files: &[(PathBuf, String)]) -> Result<(), Failure> {
+fn replace_files(files: &[(PathBuf, String)]) -> Result<(), CommandError> {
     let differing = files.iter().filter(|file| !has_text(file));
     for (path, _) in differing.clone() {
         // `conf.d` may have vanished with its files, and the watcher has to read it.
@@ -309,7 +310,7 @@ fn resolve_links(path: &Path) -> PathBuf {
 }
 
 /// Moves the old node's data away, and puts the new sign state and settings in place.
-fn replace_data(layers: &Layers, next: &NextFolder, number: u32) -> Result<(), Failure> {
+fn replace_data(layers: &Layers, next: &NextFolder, number: u32) -> Result<(), CommandError> {
     let data_dir = layers.data_dir();
     let sign_dir = layers.sign_state_dir();
     if !file::exists(&next.join(MOVED_MARKER_FILE))? {
@@ -331,7 +332,7 @@ fn replace_data(layers: &Layers, next: &NextFolder, number: u32) -> Result<(), F
 }
 
 /// Moves the files with these names from one folder to another, each with its second copy.
-fn move_all(names: &[&str], from_dir: &Path, to_dir: &Path) -> Result<(), Failure> {
+fn move_all(names: &[&str], from_dir: &Path, to_dir: &Path) -> Result<(), CommandError> {
     for name in names {
         let from = from_dir.join(name);
         let to = to_dir.join(name);
@@ -344,7 +345,7 @@ fn move_all(names: &[&str], from_dir: &Path, to_dir: &Path) -> Result<(), Failur
 }
 
 /// Copies what was prepared for the data directory, which may be on another disk.
-fn copy_new_data(from: &Path, to: &Path) -> Result<(), Failure> {
+fn copy_new_data(from: &Path, to: &Path) -> Result<(), CommandError> {
     let entries = if_found(fs::read_dir(from)).map_err(|error| read_failure(from, &error))?;
     let Some(entries) = entries else { return Ok(()) };
 
@@ -410,7 +411,7 @@ mod tests {
 
             assert!(matches!(all(&layers), Ok(Installed::GivenUp(_))));
 
-            let progress = WishFiles::in_dir(&dir.path().join("sign/next")).progress();
+            let progress = SetupFiles::in_dir(&dir.path().join("sign/next")).progress();
             assert!(matches!(progress, Progress::Failed { .. }));
             assert_eq!(fs::read(dir.path().join("sign/sign-state")).unwrap(), b"old");
             assert!(matches!(all(&layers), Ok(Installed::All)));

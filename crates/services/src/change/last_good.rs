@@ -15,10 +15,10 @@ use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::config::Layers;
-use hypernode_base::input::{file, network_file, stored_toml};
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::config::Layers;
+use hypernode_cli_support::input::{file, network_file, stored_toml};
 use hypernode_core::types::hash::{Hash, hash};
 use hypernode_node::disk::directory::folder_of;
 use hypernode_node::disk::small_file::identify;
@@ -73,7 +73,7 @@ pub(crate) struct ChangedFile {
 impl LastGood {
     /// Reads the copy that belongs to the main configuration file `config`. Only a shortage is a
     /// failure.
-    pub(crate) fn read(config: &Path) -> Result<LastGood, Failure> {
+    pub(crate) fn read(config: &Path) -> Result<LastGood, CommandError> {
         let [first, second] = LastGood::paths(config);
         // If the two differ, the older one could lack a setting that guards the node.
         Ok(match [LastGood::read_file(&first)?, LastGood::read_file(&second)?] {
@@ -95,7 +95,7 @@ impl LastGood {
     }
 
     /// Copies the files of `layers`, unless the copy has them already.
-    pub(crate) fn save(config: &Path, layers: &Layers) -> Result<(), Failure> {
+    pub(crate) fn save(config: &Path, layers: &Layers) -> Result<(), CommandError> {
         let mut copy = LastGood::default();
         if let Some(path) = layers.network_file() {
             copy.network = Some(copy.stamp_and_read(NETWORK_STAMP, &path)?);
@@ -116,7 +116,7 @@ impl LastGood {
     }
 
     /// The stamp is taken first, so that an edit at this moment does not look like damage.
-    fn stamp_and_read(&mut self, name: &str, path: &Path) -> Result<String, Failure> {
+    fn stamp_and_read(&mut self, name: &str, path: &Path) -> Result<String, CommandError> {
         if let Ok(metadata) = fs::metadata(path) {
             self.stamps.insert(name.to_owned(), Stamp::of(&metadata));
         }
@@ -139,7 +139,7 @@ impl LastGood {
         find_change(&layers.network_file()?, self.network.as_ref()?, self.stamps.get(NETWORK_STAMP))
     }
 
-    fn read_file(path: &Path) -> Result<Option<LastGood>, Failure> {
+    fn read_file(path: &Path) -> Result<Option<LastGood>, CommandError> {
         match file::read(path, FILE_BYTES_MAX, "copy") {
             Ok(text) => Ok(LastGood::parse(&text)),
             Err(failure) if failure.exit() == Exit::Later => Err(failure),
@@ -175,7 +175,7 @@ impl Change {
     /// permission or a shortage keeps us from reading it.
     pub(crate) fn between(
         good: &str,
-        found: &Result<String, Failure>,
+        found: &Result<String, CommandError>,
         is_untouched: bool,
     ) -> Option<Change> {
         match found {
@@ -205,7 +205,7 @@ fn is_mere_beginning(text: &str, whole: &str) -> bool {
     text != whole && whole.starts_with(&text)
 }
 
-fn read_text(path: &Path) -> Result<String, Failure> {
+fn read_text(path: &Path) -> Result<String, CommandError> {
     stored_toml::read(path, FILE_BYTES_MAX, "configuration")
 }
 

@@ -2,14 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
-use hypernode_base::input::config::fault::Source;
-use hypernode_base::input::config::{CONFIG_FILE_NAME, Layers};
-use hypernode_base::input::join_target::JoinTarget;
-use hypernode_base::input::{file, network_file, secret};
-use hypernode_base::text::network_summary::NetworkSummary;
+use hypernode_cli_support::input::config::error::Source;
+use hypernode_cli_support::input::config::{CONFIG_FILE_NAME, Layers};
+use hypernode_cli_support::input::join_target::JoinTarget;
+use hypernode_cli_support::input::{file, network_file, secret};
+use hypernode_cli_support::text::network_summary::NetworkSummary;
 use hypernode_core::types::network::{ClockSource, Profile};
+use hypernode_node::api_types::{Invitation, ListingDocument};
 use hypernode_node::disk::directory;
-use hypernode_node::documents::{Invitation, ListingDocument};
 use hypernode_node::http::api::ApiError;
 use hypernode_node::http::api::change_state::{
     BackupOpener, ChangeFiles, ChangeProgress, ChangeState,
@@ -20,10 +20,10 @@ use serde_json::Value;
 
 use super::{KEY_FILE, NETWORK_FILE, NextFolder, Plan, keep, write_private};
 use crate::first_boot::join::{Attempt, CommandArguments, NodeMaker};
-use crate::first_boot::wish::Wish;
-use crate::first_boot::wish_files::{Progress, WishFiles};
+use crate::first_boot::setup_files::{Progress, SetupFiles};
+use crate::first_boot::setup_request::SetupRequest;
 use crate::new_node::DATA_DIR_NAME;
-use crate::setup::restore::RestoreOrder;
+use crate::setup::restore::RestoreRequest;
 
 /// Prepares changes for the node of one configuration.
 pub struct Preparer {
@@ -49,7 +49,7 @@ impl Preparer {
         let maker = NodeMaker {
             config: next.join(CONFIG_FILE_NAME),
             data_dir: next.join(DATA_DIR_NAME),
-            wish_files: WishFiles::in_dir(&next.0),
+            setup_files: SetupFiles::in_dir(&next.0),
             pending: next.join("pending.toml"),
             arguments: CommandArguments {
                 both: ["--no-start", "--dir", &dir, "--listen", &listen].map(String::from).into(),
@@ -123,20 +123,21 @@ impl ChangeFiles for Preparer {
 
     fn backup_opener(&self) -> BackupOpener {
         |order| {
-            let (summary, wish) = parse::<RestoreOrder>(order)?.open()?;
-            Ok((serde_json::json!(summary), serde_json::json!(wish)))
+            let (summary, setup_request) = parse::<RestoreRequest>(order)?.open()?;
+            Ok((serde_json::json!(summary), serde_json::json!(setup_request)))
         }
     }
 
-    fn save_wish(&mut self, wish: &Value) -> Result<(), ApiError> {
+    fn save_request(&mut self, setup_request: &Value) -> Result<(), ApiError> {
         self.check_configuration()?;
-        let mut wish: Wish = parse(wish)?;
-        wish.local_clock |= self.is_clock_local && wish.network.is_some();
-        let wish =
-            wish.validated().map_err(|error| ApiError::bad_request(error.code(), error.why))?;
+        let mut setup_request: SetupRequest = parse(setup_request)?;
+        setup_request.local_clock |= self.is_clock_local && setup_request.network.is_some();
+        let setup_request = setup_request
+            .validated()
+            .map_err(|error| ApiError::bad_request(error.code(), error.why))?;
         self.cancel()?;
         directory::make(&self.next.0).map_err(|error| file::write_failure(&self.next.0, &error))?;
-        Ok(self.maker.wish_files.leave(&wish)?)
+        Ok(self.maker.setup_files.leave(&setup_request)?)
     }
 
     fn make_node(&mut self) -> Result<Option<ChangeProgress>, ApiError> {
@@ -150,7 +151,7 @@ impl ChangeFiles for Preparer {
             return Ok(None);
         }
 
-        let progress = self.maker.wish_files.progress();
+        let progress = self.maker.setup_files.progress();
         if file::exists(&self.maker.config)? {
             return Ok(Some(ChangeState::Restarting.into()));
         }

@@ -7,9 +7,9 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use hypernode_base::failure::Failure;
-use hypernode_base::input::config::Layers;
-use hypernode_base::input::{file, secret, sign_state};
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::input::config::Layers;
+use hypernode_cli_support::input::{file, secret, sign_state};
 use hypernode_core::contract::event::RestoredKey;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::SecretKey;
@@ -33,7 +33,7 @@ const AUTOMATIC_MARK_FILE: &str = "chain/set-aside-by-itself";
 /// Moves the database away, so that the node fetches the chain again. The sign state stays.
 ///
 /// Nobody tidies up after automatic repairs, so each deletes the database of the one before.
-pub(crate) fn set_chain_aside(layers: &Layers, is_automatic: bool) -> Result<(), Failure> {
+pub(crate) fn set_chain_aside(layers: &Layers, is_automatic: bool) -> Result<(), CommandError> {
     let data_dir = layers.data_dir();
     let chain = data_dir.join("chain");
     if !file::exists(&chain)? {
@@ -65,7 +65,7 @@ pub(crate) fn set_chain_aside(layers: &Layers, is_automatic: bool) -> Result<(),
     Ok(())
 }
 
-pub(crate) fn salvage_journal(layers: &Layers) -> Result<(), Failure> {
+pub(crate) fn salvage_journal(layers: &Layers) -> Result<(), CommandError> {
     let chain = layers.data_dir().join("chain");
     let _lock = lock(&chain.join("lock"), "the journal cannot be repaired")?;
     lmdb::salvage_journal(&chain).map_err(|error| file::write_failure(&chain, &error))
@@ -90,7 +90,7 @@ pub(crate) fn find_automatic_set_asides(data_dir: &Path) -> Vec<(PathBuf, Timest
 
 /// Treats the key like one from a backup file, which signs once the other members have answered.
 /// If the node `has_kept_chain`, the command `sign-state wait` can end that wait.
-pub(crate) fn begin_wait(layers: &Layers, has_kept_chain: bool) -> Result<(), Failure> {
+pub(crate) fn begin_wait(layers: &Layers, has_kept_chain: bool) -> Result<(), CommandError> {
     change_pending_restore(layers, |pending| {
         // A wait from before, such as that of a restored backup, is not shortened.
         pending.has_kept_chain =
@@ -100,7 +100,7 @@ pub(crate) fn begin_wait(layers: &Layers, has_kept_chain: bool) -> Result<(), Fa
     })
 }
 
-pub(crate) fn end_wait(layers: &Layers) -> Result<(), Failure> {
+pub(crate) fn end_wait(layers: &Layers) -> Result<(), CommandError> {
     change_pending_restore(layers, |pending| {
         pending.wait = None;
         pending.has_kept_chain = false;
@@ -108,13 +108,13 @@ pub(crate) fn end_wait(layers: &Layers) -> Result<(), Failure> {
 }
 
 /// Makes the sign state say that it lacks signatures. Call [`begin_wait`] first, or nothing ends that.
-pub(crate) fn mark_sign_state_incomplete(layers: &Layers) -> Result<(), Failure> {
+pub(crate) fn mark_sign_state_incomplete(layers: &Layers) -> Result<(), CommandError> {
     let settings = layers.settings()?;
     let key = secret::read(&layers.key())?.public();
     sign_state::mark(&settings, key, ProtectionState::Unproven(UnprovenReason::Missing)).map(drop)
 }
 
-pub(crate) fn put_sign_state_aside(layers: &Layers) -> Result<(), Failure> {
+pub(crate) fn put_sign_state_aside(layers: &Layers) -> Result<(), CommandError> {
     let dir = layers.sign_state_dir();
     if file::exists(&dir.join(sign_state_file::FILE))? {
         SignStateFile::put_aside(&dir).map_err(sign_state::sign_state_failure)?;
@@ -123,7 +123,7 @@ pub(crate) fn put_sign_state_aside(layers: &Layers) -> Result<(), Failure> {
 }
 
 /// Makes an empty sign state, from which the key signs after the usual listening.
-pub(crate) fn begin_sign_state(layers: &Layers) -> Result<(), Failure> {
+pub(crate) fn begin_sign_state(layers: &Layers) -> Result<(), CommandError> {
     let network = layers.network()?.id();
     let key = secret::read(&layers.key())?.public();
     SignStateFile::create_waiting(&layers.sign_state_dir(), network, key)
@@ -131,7 +131,7 @@ pub(crate) fn begin_sign_state(layers: &Layers) -> Result<(), Failure> {
 }
 
 /// Empties the database's mirror of the sign state.
-pub(crate) fn forget_votes(layers: &Layers) -> Result<(), Failure> {
+pub(crate) fn forget_votes(layers: &Layers) -> Result<(), CommandError> {
     let settings = layers.settings()?;
     let key = secret::read(&layers.key())?.public();
     let store = Store::open(&settings.data_dir, settings.network.id(), settings.bounds().map_bytes);
@@ -139,13 +139,14 @@ pub(crate) fn forget_votes(layers: &Layers) -> Result<(), Failure> {
         store.mirror_sign_state(sign_state_mirror::encode(key, &SignState::default()));
         store.close()
     });
-    forgotten.map_err(|error| Failure::from_run_error("the votes stay", &RunError::Store(error)))
+    forgotten
+        .map_err(|error| CommandError::from_run_error("the votes stay", &RunError::Store(error)))
 }
 
 fn change_pending_restore(
     layers: &Layers,
     change: impl FnOnce(&mut PendingRestore),
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let dir = layers.data_dir();
     let changed = PendingRestore::read(&dir).and_then(|mut pending| {
         change(&mut pending);
@@ -154,13 +155,13 @@ fn change_pending_restore(
     changed.map_err(|error| file::write_failure(&dir, &error))
 }
 
-pub(crate) fn plan_key(layers: &Layers, key: &SecretKey) -> Result<(), Failure> {
+pub(crate) fn plan_key(layers: &Layers, key: &SecretKey) -> Result<(), CommandError> {
     let next = begin(layers, &[(&layers.key(), KEY_FILE)])?;
     write_private(&next.join(KEY_FILE), key.to_pem().as_bytes())?;
     next.write_plan(Plan::ReplaceKey)
 }
 
-pub(crate) fn plan_network_file(layers: &Layers, text: &str) -> Result<(), Failure> {
+pub(crate) fn plan_network_file(layers: &Layers, text: &str) -> Result<(), CommandError> {
     let next = begin(layers, &[(&layers.network_file().unwrap_or_default(), NETWORK_FILE)])?;
     write_private(&next.join(NETWORK_FILE), text.as_bytes())?;
     next.write_plan(Plan::ReplaceNetworkFile)
@@ -171,7 +172,7 @@ pub(crate) fn plan_configuration(
     layers: &Layers,
     config: &Path,
     is_only_damage: bool,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let changed = LastGood::read(config)?.changed_files(config);
     let named =
         changed.iter().filter_map(|file| Some((&*file.path, file.path.file_name()?.to_str()?)));
@@ -179,12 +180,12 @@ pub(crate) fn plan_configuration(
     begin(layers, &Vec::from_iter(named))?.write_plan(plan)
 }
 
-pub(crate) fn plan_keeping_configuration(layers: &Layers) -> Result<(), Failure> {
+pub(crate) fn plan_keeping_configuration(layers: &Layers) -> Result<(), CommandError> {
     begin(layers, &[])?.write_plan(Plan::KeepConfiguration)
 }
 
 /// Keeps the damaged files, and drops any other change, which the plan would install in part.
-fn begin(layers: &Layers, damaged: &[(&Path, &str)]) -> Result<NextFolder, Failure> {
+fn begin(layers: &Layers, damaged: &[(&Path, &str)]) -> Result<NextFolder, CommandError> {
     // A repair that does not last is tried each minute, and must not fill the disk with copies.
     let newest = old_folder(&layers.sign_state_dir(), free_number(layers) - 1);
     let new = Vec::from_iter(
@@ -204,7 +205,7 @@ fn has_copy(path: &Path, copy: &Path) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use hypernode_base::input::config::raw::Raw;
+    use hypernode_cli_support::input::config::raw::Raw;
 
     use super::*;
     use crate::change::install;

@@ -6,9 +6,9 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::file;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::file;
 use hypernode_node::disk::directory::{Lock, LockError};
 use hypernode_node::http::api::SOCKET_PATH_MAX;
 
@@ -30,7 +30,7 @@ pub struct Directory {
 impl Directory {
     /// Opens a directory of a devnet or makes one. One with anything in it and without the marker
     /// is not touched.
-    pub fn open(path: &Path) -> Result<Directory, Failure> {
+    pub fn open(path: &Path) -> Result<Directory, CommandError> {
         let path = std::path::absolute(path)
             .map_err(|error| failure(path, "has no absolute path", &error))?;
         if is_missing_or_empty(&path)? {
@@ -40,13 +40,13 @@ impl Directory {
         } else if !fs::read(path.join(MARKER_FILE)).is_ok_and(|text| text == MARKER_TEXT.as_bytes())
         {
             let message = format!("{} is not empty and no devnet made it", path.display());
-            return Err(Failure::new(Exit::Failed, "directory_foreign", message)
+            return Err(CommandError::new(Exit::Failed, "directory_foreign", message)
                 .action("choose another with --dir; it has not been touched"));
         }
         let lock = Lock::acquire(&path.join(LOCK_FILE)).map_err(|error| match error {
             LockError::Held { .. } => {
                 let message = format!("a devnet runs in {} already", path.display());
-                Failure::new(Exit::Failed, "directory_in_use", message)
+                CommandError::new(Exit::Failed, "directory_in_use", message)
                     .with_cause(&error)
                     .action("end it, or choose another with --dir")
             }
@@ -61,7 +61,7 @@ impl Directory {
     }
 
     /// Deletes the entries whose names `is_ours` accepts, and leaves the user's own files alone.
-    pub(crate) fn clear(&self, is_ours: impl Fn(&str) -> bool) -> Result<(), Failure> {
+    pub(crate) fn clear(&self, is_ours: impl Fn(&str) -> bool) -> Result<(), CommandError> {
         self.remove_entries(is_ours)
             .map_err(|error| failure(&self.path, "cannot be cleared", &error))
     }
@@ -84,7 +84,7 @@ impl Directory {
     }
 
     /// Refuses a directory in which this socket's path would be too long for the kernel.
-    pub(crate) fn check_socket_path_length(&self, socket: &Path) -> Result<(), Failure> {
+    pub(crate) fn check_socket_path_length(&self, socket: &Path) -> Result<(), CommandError> {
         let length = socket.as_os_str().len();
         if length <= SOCKET_PATH_MAX {
             return Ok(());
@@ -94,12 +94,12 @@ impl Directory {
             self.path.display(),
             socket.display()
         );
-        Err(Failure::new(Exit::Configuration, "socket_path", message)
+        Err(CommandError::new(Exit::Configuration, "socket_path", message)
             .action("choose a directory with a shorter path with --dir"))
     }
 }
 
-fn is_missing_or_empty(path: &Path) -> Result<bool, Failure> {
+fn is_missing_or_empty(path: &Path) -> Result<bool, CommandError> {
     match fs::read_dir(path) {
         Ok(mut entries) => Ok(entries.next().is_none()),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(true),
@@ -107,7 +107,7 @@ fn is_missing_or_empty(path: &Path) -> Result<bool, Failure> {
     }
 }
 
-fn failure(path: &Path, what: &str, error: &io::Error) -> Failure {
+fn failure(path: &Path, what: &str, error: &io::Error) -> CommandError {
     file::io_failure("directory", format!("{} {what}", path.display()), error)
 }
 

@@ -5,11 +5,11 @@ use std::fs;
 use std::net::{IpAddr, Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::config::{CONFIG_FILE_NAME, PORT};
-use hypernode_base::input::file::write_failure;
-use hypernode_base::input::{network_file, secret, sign_state};
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::config::{CONFIG_FILE_NAME, PORT};
+use hypernode_cli_support::input::file::write_failure;
+use hypernode_cli_support::input::{network_file, secret, sign_state};
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::endpoint::Endpoint;
@@ -170,7 +170,7 @@ impl DevnetFiles {
         directory: &Directory,
         options: NetworkOptions,
         origin: Timestamp,
-    ) -> Result<DevnetFiles, Failure> {
+    ) -> Result<DevnetFiles, CommandError> {
         let root = directory.path();
         let last = root.join(node_name(usize::from(options.nodes) - 1));
         directory.check_socket_path_length(&last.join("api.sock"))?;
@@ -217,7 +217,7 @@ impl DevnetFiles {
     }
 
     /// Loads the devnet in a directory, and rewrites its nodes' configurations.
-    pub fn read(directory: &Directory) -> Result<DevnetFiles, Failure> {
+    pub fn read(directory: &Directory) -> Result<DevnetFiles, CommandError> {
         let root = directory.path();
         let network = network_file::load_file(&root.join(NETWORK_FILE))?;
         let kind = Kind::of(&network);
@@ -255,7 +255,7 @@ fn endpoint((r, s): Subnet, number: u8) -> Endpoint {
 }
 
 /// Picks a random loopback subnet whose ports are free, so that several devnets can run at once.
-fn pick_subnet(nodes: u8) -> Result<Subnet, Failure> {
+fn pick_subnet(nodes: u8) -> Result<Subnet, CommandError> {
     for _ in 0..SUBNET_ATTEMPTS {
         let [r, s] = secret::random::<2>()?.map(|byte| byte % 254 + 1);
         let are_all_free = (0..nodes).all(|number| {
@@ -267,7 +267,7 @@ fn pick_subnet(nodes: u8) -> Result<Subnet, Failure> {
         }
     }
     let message = format!("no loopback addresses are free on port {PORT}");
-    Err(Failure::new(Exit::Failed, "addresses", message)
+    Err(CommandError::new(Exit::Failed, "addresses", message)
         .action("look which process listens on all addresses of this port"))
 }
 
@@ -275,7 +275,7 @@ fn new_network(
     options: NetworkOptions,
     origin: Timestamp,
     nodes: &[(PublicKey, Endpoint)],
-) -> Result<Network, Failure> {
+) -> Result<Network, CommandError> {
     const VALID: &str = "the options are within the bounds of a network file";
     let mut network = Network::parse(&network_text(options, origin, nodes)?).expect(VALID);
     if options.kind == Kind::Coin {
@@ -296,7 +296,7 @@ fn network_text(
     options: NetworkOptions,
     origin: Timestamp,
     nodes: &[(PublicKey, Endpoint)],
-) -> Result<String, Failure> {
+) -> Result<String, CommandError> {
     let source = if options.kind == Kind::Members { "members" } else { "ledger" };
     let mut text = format!(
         r#"name = "devnet"
@@ -359,7 +359,7 @@ api_socket = "api.sock"
     )
 }
 
-fn write(path: &Path, text: &str) -> Result<(), Failure> {
+fn write(path: &Path, text: &str) -> Result<(), CommandError> {
     // Scripts read these files while a devnet starts.
     let draft = path.with_extension("new");
     fs::write(&draft, text)
@@ -369,7 +369,7 @@ fn write(path: &Path, text: &str) -> Result<(), Failure> {
 
 #[cfg(test)]
 mod tests {
-    use hypernode_base::input::config::Layers;
+    use hypernode_cli_support::input::config::Layers;
     use hypernode_core::types::network::SLOTS_MAX;
 
     use super::*;

@@ -2,15 +2,15 @@
 
 use std::path::Path;
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::text::output::print_stderr;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::text::output::print_stderr;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
-use hypernode_core::types::pow::{COIN, OrderKind, PowAddress};
-use hypernode_node::disk::ledger::{DummyError, DummyLedger, Sent};
+use hypernode_core::types::pow::{COIN, PowAddress, RegistryRequestKind};
+use hypernode_node::disk::ledger::{DummyError, DummyLedger, DummyTransaction};
 
 /// The name of the ledger in the directory of a devnet.
 pub const LEDGER_FILE: &str = "ledger.db";
@@ -52,7 +52,7 @@ pub(super) fn create_ledger(
     path: &Path,
     network: &Network,
     holders: &[Holder],
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     premine(path, network, holders).map_err(|error| ledger_failure(path, &error))
 }
 
@@ -63,7 +63,7 @@ fn premine(path: &Path, network: &Network, holders: &[Holder]) -> Result<(), Dum
 
     for holder in holders {
         let stake = i128::from(holder.weight) * i128::from(network.collateral());
-        ledger.send(&Sent {
+        ledger.send(&DummyTransaction {
             sender: "faucet".to_owned(),
             recipient: holder.owner.to_string(),
             amount: (stake + COINS_FOR_FEES) * COIN,
@@ -78,7 +78,7 @@ fn premine(path: &Path, network: &Network, holders: &[Holder]) -> Result<(), Dum
     for holder in holders {
         let Some(data) = holder.registration.clone() else { continue };
         let sender = holder.owner.to_string();
-        ledger.send(&registry_transaction(sender, OrderKind::Register, data))?;
+        ledger.send(&registry_transaction(sender, RegistryRequestKind::Register, data))?;
     }
     for _ in 0..=CONFIRMATIONS {
         at = at.plus(PREMINED_BLOCK_GAP_MS);
@@ -89,7 +89,7 @@ fn premine(path: &Path, network: &Network, holders: &[Holder]) -> Result<(), Dum
 
 impl Miner {
     /// Opens the ledger of an existing devnet for mining.
-    pub(crate) fn open(path: &Path, network: &Network) -> Result<Miner, Failure> {
+    pub(crate) fn open(path: &Path, network: &Network) -> Result<Miner, CommandError> {
         let ledger = DummyLedger::open(path).map_err(|error| ledger_failure(path, &error))?;
         let block_interval_ms = network.clock.slot_ms / BLOCKS_IN_SLOT;
         Ok(Miner { ledger, block_interval_ms, next_block_at: Timestamp(0), is_failing: false })
@@ -112,13 +112,17 @@ impl Miner {
 }
 
 /// Builds a transaction that registers or unregisters a member. The sender pays the fee.
-pub fn registry_transaction(sender: String, kind: OrderKind, data: String) -> Sent {
+pub fn registry_transaction(
+    sender: String,
+    kind: RegistryRequestKind,
+    data: String,
+) -> DummyTransaction {
     let operation = kind.operation().to_owned();
-    Sent { recipient: sender.clone(), sender, amount: 0, fee: FEE, operation, data }
+    DummyTransaction { recipient: sender.clone(), sender, amount: 0, fee: FEE, operation, data }
 }
 
 /// Converts an error of a dummy ledger into a failure with advice.
-pub fn ledger_failure(file: &Path, error: &DummyError) -> Failure {
+pub fn ledger_failure(file: &Path, error: &DummyError) -> CommandError {
     let (exit, code, action) = match error {
         DummyError::Exists => (Exit::Failed, "exists", "name another file, or remove it"),
         DummyError::Missing => {
@@ -131,5 +135,5 @@ pub fn ledger_failure(file: &Path, error: &DummyError) -> Failure {
         DummyError::Database(_) => (Exit::Failed, "database", "look at the file and its folder"),
     };
     let message = format!("ledger {}", file.display());
-    Failure::new(exit, code, message).with_cause(error).action(action)
+    CommandError::new(exit, code, message).with_cause(error).action(action)
 }

@@ -4,13 +4,13 @@
 
 use std::path::Path;
 
-use hypernode_base::failure::Failure;
+use hypernode_cli_support::error::CommandError;
 use hypernode_core::report::holder::Stage;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::pow::OrderKind;
+use hypernode_core::types::pow::RegistryRequestKind;
+use hypernode_node::api_types::{MasternodeDocument, RecentBlock};
 use hypernode_node::disk::ledger::DummyLedger;
-use hypernode_node::documents::{MasternodeDocument, RecentBlock};
 
 use super::files::{DevnetFiles, NEWCOMER};
 use super::ledger::{ledger_failure, owner_address, registry_transaction};
@@ -49,7 +49,7 @@ impl Newcomer {
         ledger: &Path,
         files: &DevnetFiles,
         now: Timestamp,
-    ) -> Result<Newcomer, Failure> {
+    ) -> Result<Newcomer, CommandError> {
         Ok(Newcomer {
             ledger: DummyLedger::open(ledger).map_err(|error| ledger_failure(ledger, &error))?,
             key: files.nodes[NEWCOMER].public_key,
@@ -109,6 +109,6 @@ impl Newcomer {
             return None;
         }
         let owner = owner_address(&self.key).to_string();
-        self.ledger.send(&registry_transaction(owner, OrderKind::Register, data)).ok()
+        self.ledger.send(&registry_transaction(owner, RegistryRequestKind::Register, data)).ok()
     }
 }

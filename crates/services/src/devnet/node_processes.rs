@@ -11,12 +11,12 @@ use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::config::Layers;
-use hypernode_base::input::config::fault::Source;
-use hypernode_base::input::config::raw::ENVIRONMENT;
-use hypernode_base::input::parent;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::config::Layers;
+use hypernode_cli_support::input::config::error::Source;
+use hypernode_cli_support::input::config::raw::ENVIRONMENT;
+use hypernode_cli_support::input::parent;
 use hypernode_node::disk::directory::{Lock, LockError};
 use hypernode_node::host::clock::sleep;
 use hypernode_node::settings::SettingKey;
@@ -51,9 +51,12 @@ pub(crate) enum ProcessState {
 
 impl NodeProcesses {
     /// Starts `run` for each member. Their output goes to their logs.
-    pub(crate) fn start(members: &[DevnetNode], has_etcd: bool) -> Result<NodeProcesses, Failure> {
+    pub(crate) fn start(
+        members: &[DevnetNode],
+        has_etcd: bool,
+    ) -> Result<NodeProcesses, CommandError> {
         let binary = std::env::current_exe().map_err(|error| {
-            Failure::new(Exit::Failed, "binary", "our own binary has gone")
+            CommandError::new(Exit::Failed, "binary", "our own binary has gone")
                 .with_cause(&error)
                 .action("start it anew, from where it is now")
         })?;
@@ -61,7 +64,7 @@ impl NodeProcesses {
         for member in members {
             let child = spawn(&binary, member, has_etcd).map_err(|error| {
                 let message = format!("{} cannot be started", member.name);
-                Failure::new(Exit::Failed, "spawn", message)
+                CommandError::new(Exit::Failed, "spawn", message)
                     .with_cause(&error)
                     .action("the system is out of memory or processes: ask for fewer --nodes")
             })?;

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hypernode_base::text::output::shorten_address;
+use hypernode_cli_support::text::output::shorten_address;
 use hypernode_core::contract::status::{Duty, OpenSeal, Status};
 use hypernode_core::report::health::Health;
 use hypernode_core::types::address::Address;
@@ -12,7 +12,7 @@ use hypernode_core::types::hash::BlockHash;
 use hypernode_core::types::name::title;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::point::Point;
-use hypernode_node::documents::{HeaderDocument, MasternodeDocument, RecentBlock};
+use hypernode_node::api_types::{HeaderDocument, MasternodeDocument, RecentBlock};
 use serde::Serialize;
 
 use super::files::DevnetFiles;

@@ -7,8 +7,8 @@ use std::time::Duration;
 use hypernode_core::search::record::NewRecord;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::pow::{COIN, coins};
-use hypernode_node::disk::ledger::{DummyLedger, Sent};
-use hypernode_node::documents::MasternodeDocument;
+use hypernode_node::api_types::MasternodeDocument;
+use hypernode_node::disk::ledger::{DummyLedger, DummyTransaction};
 use hypernode_node::host::clock::sleep;
 use hypernode_node::http::client;
 use hypernode_rewards::figures::FiguresDocument;
@@ -85,7 +85,7 @@ fn pay(reader: &Path, ledger: &Path, from: Round) -> Option<Round> {
     let ledger = DummyLedger::open(ledger).ok()?;
     let mut unpaid = Vec::new();
     for (address, sum) in sums {
-        let payment = Sent {
+        let payment = DummyTransaction {
             sender: "maintainer".to_owned(),
             recipient: address.to_owned(),
             amount: sum.into(),

@@ -9,7 +9,7 @@ use hypernode_core::report::health::Health;
 use hypernode_core::search::record::NewRecord;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::point::Point;
-use hypernode_node::documents::{
+use hypernode_node::api_types::{
     HeaderDocument, HeadersDocument, MasternodeDocument, RecentBlock, RecentDocument,
     StatusDocument,
 };

@@ -7,13 +7,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use async_signal::{Signal, Signals};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::network::Source;
 use hypernode_core::types::point::Point;
+use hypernode_node::api_types::HeaderDocument;
 use hypernode_node::disk::tokens::TokenFile;
-use hypernode_node::documents::HeaderDocument;
 use hypernode_node::host::clock::SystemClock;
 use smol::Timer;
 use smol::channel::Receiver;
@@ -99,7 +99,7 @@ impl Runner {
         directory: &Directory,
         network: NetworkOptions,
         options: RunOptions,
-    ) -> Result<Runner, Failure> {
+    ) -> Result<Runner, CommandError> {
         let clock = SystemClock::start();
         // Round 0 must start when all nodes answer. The network file holds the origin, so it is
         // chosen before they start. When they are late, everything is made again with more time.
@@ -114,7 +114,7 @@ impl Runner {
             }
         }
         let message = "the nodes are not ready in time: this machine is too busy for so many";
-        Err(Failure::new(Exit::Later, "not_ready", message)
+        Err(CommandError::new(Exit::Later, "not_ready", message)
             .action("try fewer nodes; their logs are node-K/node.log"))
     }
 
@@ -123,11 +123,11 @@ impl Runner {
         directory: &Directory,
         files: DevnetFiles,
         options: RunOptions,
-    ) -> Result<Runner, Failure> {
+    ) -> Result<Runner, CommandError> {
         let mut runner = Runner::new(directory, files, options)?;
         let deadline = runner.now().plus(FIRST_ANSWER_TIMEOUT_MS);
         if !runner.wait_for_answers(deadline)? {
-            return Err(Failure::new(Exit::Failed, "not_ready", "not all nodes answer")
+            return Err(CommandError::new(Exit::Failed, "not_ready", "not all nodes answer")
                 .action("see their logs, node-K/node.log"));
         }
         Ok(runner)
@@ -135,7 +135,7 @@ impl Runner {
 
     /// Runs the devnet for `rounds`, or until it is interrupted, and stops the nodes. Returns the
     /// summary, and whether all live nodes share one tip.
-    pub fn run(&mut self, rounds: Option<u64>) -> Result<(Summary, bool), Failure> {
+    pub fn run(&mut self, rounds: Option<u64>) -> Result<(Summary, bool), CommandError> {
         self.has_started = true;
         self.view.print_title();
         self.view.add_hints(&self.page_hints());
@@ -188,7 +188,7 @@ impl Runner {
         directory: &Directory,
         files: DevnetFiles,
         options: RunOptions,
-    ) -> Result<Runner, Failure> {
+    ) -> Result<Runner, CommandError> {
         // Catch signals before starting any node, so that the nodes are always stopped with us.
         let signals = Signals::new([Signal::Int, Signal::Term, Signal::Hup, Signal::Quit]);
         let signals = signals.map_err(system_failure)?;
@@ -284,7 +284,7 @@ impl Runner {
     }
 
     /// Whether all nodes answer before `deadline`.
-    fn wait_for_answers(&mut self, deadline: Timestamp) -> Result<bool, Failure> {
+    fn wait_for_answers(&mut self, deadline: Timestamp) -> Result<bool, CommandError> {
         while !self.observed.all_nodes_answered() {
             if self.now() >= deadline {
                 return Ok(false);
@@ -296,7 +296,7 @@ impl Runner {
                     break;
                 }
                 let message = "asked to end before the nodes were ready";
-                return Err(Failure::new(Exit::Failed, "interrupted", message)
+                return Err(CommandError::new(Exit::Failed, "interrupted", message)
                     .action("nothing is left running: start it again"));
             }
             let ended = self
@@ -310,12 +310,12 @@ impl Runner {
         Ok(true)
     }
 
-    fn exit_failure(&self, node: usize) -> Failure {
+    fn exit_failure(&self, node: usize) -> CommandError {
         let member = &self.files.nodes[node];
         let log = std::fs::read_to_string(member.log()).unwrap_or_default();
         let last = log.lines().last().unwrap_or("it said nothing").to_owned();
         let message = format!("{}: {}: {last}", member.name, self.process_states[node]);
-        Failure::new(Exit::Failed, "node_ended", message)
+        CommandError::new(Exit::Failed, "node_ended", message)
             .action(format!("see {}", member.log().display()))
     }
 
@@ -421,21 +421,21 @@ impl Runner {
         &self,
         tips: &[Option<Point>],
         from: Round,
-    ) -> Result<Vec<HeaderDocument>, Failure> {
+    ) -> Result<Vec<HeaderDocument>, CommandError> {
         let Some(tip) = common_tip(tips) else { return Ok(Vec::new()) };
         let holder = tips.iter().position(|held| *held == Some(tip)).unwrap_or(0);
         let member = &self.files.nodes[holder];
         poll::fetch_best_chain(&member.socket(), tip, from).map_err(|error| {
             let message = format!("{} does not tell its chain", member.name);
-            Failure::new(Exit::Failed, "chain", message)
+            CommandError::new(Exit::Failed, "chain", message)
                 .with_cause(&error)
                 .action(format!("look at {}", member.log().display()))
         })
     }
 }
 
-fn system_failure(error: io::Error) -> Failure {
-    Failure::new(Exit::Failed, "system", "the system gives no signals or threads")
+fn system_failure(error: io::Error) -> CommandError {
+    CommandError::new(Exit::Failed, "system", "the system gives no signals or threads")
         .with_cause(&error)
         .action("end other programs")
 }

@@ -4,15 +4,15 @@
 use std::io::{self, IsTerminal};
 use std::path::Path;
 
-use hypernode_base::text::output::shell_quote;
-use hypernode_base::text::style::Style;
-use hypernode_base::text::table::Table;
-use hypernode_base::text::{seal, wrap};
+use hypernode_cli_support::text::output::shell_quote;
+use hypernode_cli_support::text::style::Style;
+use hypernode_cli_support::text::table::Table;
+use hypernode_cli_support::text::{seal, wrap};
 use hypernode_core::contract::status::Status;
 use hypernode_core::report::health::Health;
 use hypernode_core::report::holder::Stage;
 use hypernode_core::types::clock::{Clock, Round, Slot, Timestamp};
-use hypernode_node::documents::RecentBlock;
+use hypernode_node::api_types::RecentBlock;
 use hypernode_node::telemetry::nonblocking_writer::{LineWriter, NonblockingWriter};
 use hypernode_units::duration::{format_precise, words};
 use hypernode_units::number::format_count;

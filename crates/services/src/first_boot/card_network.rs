@@ -3,12 +3,12 @@
 
 use std::path::Path;
 
-use hypernode_base::input::join_target::{JoinTarget, is_like_path};
+use hypernode_cli_support::input::join_target::{JoinTarget, is_like_path};
 use toml::Value;
 
 use super::join;
 use super::section::SectionError;
-use super::wish::Wish;
+use super::setup_request::SetupRequest;
 
 /// The names under which a copied file is found. Browsers and Notepad add `.txt`.
 const COPIED_FILE_NAMES: [&str; 2] = ["network.toml", "network.toml.txt"];
@@ -19,9 +19,9 @@ pub(super) fn find_copied_file(folder: &Path) -> Option<&'static str> {
 }
 
 /// Saves the wish to join the network of this file.
-pub(super) fn save_wish(path: &Path) -> Result<(), String> {
-    let wish = Wish { join: Some(read(path)?), ..Wish::default() };
-    join::save(&wish).apply().map_err(|error| error.to_string())
+pub(super) fn save_request(path: &Path) -> Result<(), String> {
+    let setup_request = SetupRequest { join: Some(read(path)?), ..SetupRequest::default() };
+    join::save(&setup_request).apply().map_err(|error| error.to_string())
 }
 
 /// If `join` in this section names a file in `folder`, replaces the name by the file's text.

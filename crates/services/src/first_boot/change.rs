@@ -5,7 +5,7 @@ use std::io::{self, Seek, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use hypernode_base::input::file;
+use hypernode_cli_support::input::file;
 use hypernode_node::disk::directory;
 use hypernode_node::http::login::LoginFile;
 use hypernode_node::settings;

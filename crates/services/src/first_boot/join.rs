@@ -3,7 +3,7 @@
 //!
 //! Members may be offline, and a board without a clock battery learns the time only once it is
 //! online. On such temporary errors the command exits with 75, and systemd restarts it. Any other
-//! result is final. The latest result is written to a file on the card, and to the [`WishFiles`].
+//! result is final. The latest result is written to a file on the card, and to the [`SetupFiles`].
 //!
 //! The wish stays in a file until its result is final, and `join` and `network new` may be given
 //! again wherever they were interrupted. So the work goes on after a power cut.
@@ -11,9 +11,9 @@
 use std::path::{Path, PathBuf};
 use std::process::{Child, Output};
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::input::{config, file};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::{config, file};
 use hypernode_node::disk::payout_file;
 use hypernode_node::disk::restore_file::{Unpacked, unpack};
 use hypernode_node::disk::settings::SettingsFile;
@@ -22,8 +22,8 @@ use hypernode_node::settings;
 use serde::Deserialize;
 
 use super::change::{SystemChange, spawn_with_input};
-use super::wish::{WISH_BYTES_MAX, Wish};
-use super::wish_files::{Progress, WishFiles};
+use super::setup_files::{Progress, SetupFiles};
+use super::setup_request::{SetupRequest, WISH_BYTES_MAX};
 use crate::new_node::contact_warning;
 use crate::new_node::outcome::{JoinStanding, NodeOutcome};
 
@@ -40,7 +40,7 @@ pub(crate) struct NodeMaker {
     /// The configuration of the node. The node is complete when this exists.
     pub config: PathBuf,
     pub data_dir: PathBuf,
-    pub wish_files: WishFiles,
+    pub setup_files: SetupFiles,
     /// The file that holds the wish until its result is final.
     pub pending: PathBuf,
     pub arguments: CommandArguments,
@@ -56,9 +56,9 @@ pub struct CommandArguments {
 
 /// One try to fulfil the wish.
 pub(crate) enum Attempt {
-    Running(Wish, Child),
+    Running(SetupRequest, Child),
     /// The result is known without a command.
-    Ended(Result<String, Failure>),
+    Ended(Result<String, CommandError>),
 }
 
 /// What `join` or `network new` prints last with `--json`.
@@ -77,17 +77,21 @@ struct ErrorAnswer {
 }
 
 /// The change that saves a wish until the board is online.
-pub(super) fn save(wish: &Wish) -> SystemChange {
-    SystemChange::File { path: PENDING_JOIN_FILE.into(), text: wish.to_toml(), mode: 0o600 }
+pub(super) fn save(setup_request: &SetupRequest) -> SystemChange {
+    SystemChange::File {
+        path: PENDING_JOIN_FILE.into(),
+        text: setup_request.to_toml(),
+        mode: 0o600,
+    }
 }
 
 /// Joins or creates the network of the saved wish. The result goes to `print`, and into a file
 /// beside `preseed`.
-pub fn run(preseed: &Path, print: impl FnOnce(&str) -> Result<(), Failure>) -> CommandResult {
+pub fn run(preseed: &Path, print: impl FnOnce(&str) -> Result<(), CommandError>) -> CommandResult {
     let maker = NodeMaker {
         config: config::FILE.into(),
         data_dir: settings::DATA_DIR.into(),
-        wish_files: WishFiles::in_dir(Path::new(settings::DATA_DIR)),
+        setup_files: SetupFiles::in_dir(Path::new(settings::DATA_DIR)),
         pending: PENDING_JOIN_FILE.into(),
         arguments: CommandArguments::default(),
     };
@@ -113,35 +117,35 @@ pub fn run(preseed: &Path, print: impl FnOnce(&str) -> Result<(), Failure>) -> C
 
 impl NodeMaker {
     /// Starts an attempt at the newest wish, if there is a wish.
-    pub(crate) fn begin(&self) -> Result<Option<Attempt>, Failure> {
+    pub(crate) fn begin(&self) -> Result<Option<Attempt>, CommandError> {
         let has_node = file::exists(&self.config)?;
         if has_node {
             // The node owns these files from now on, and it must not give orders to root.
-            self.wish_files.clear()?;
+            self.setup_files.clear()?;
         } else {
-            self.wish_files.move_wish(&self.pending)?;
+            self.setup_files.move_request(&self.pending)?;
         }
         if !file::exists(&self.pending)? {
             return Ok(None);
         }
-        if !has_node && !matches!(self.wish_files.progress(), Progress::Waiting { .. }) {
-            self.wish_files.report(&Progress::Working)?;
+        if !has_node && !matches!(self.setup_files.progress(), Progress::Waiting { .. }) {
+            self.setup_files.report(&Progress::Working)?;
         }
         Ok(Some(self.start(has_node).unwrap_or_else(|failure| Attempt::Ended(Err(failure)))))
     }
 
-    fn start(&self, has_node: bool) -> Result<Attempt, Failure> {
+    fn start(&self, has_node: bool) -> Result<Attempt, CommandError> {
         let text = file::read(&self.pending, WISH_BYTES_MAX, "file")?;
-        let wish = Wish::from_toml(&text).ok_or_else(|| {
+        let setup_request = SetupRequest::from_toml(&text).ok_or_else(|| {
             let message = format!("{} is damaged", self.pending.display());
-            Failure::new(Exit::Configuration, "first_boot", message)
+            CommandError::new(Exit::Configuration, "first_boot", message)
         })?;
         if !has_node {
-            self.write_data_files(&wish)
+            self.write_data_files(&setup_request)
                 .map_err(|error| file::write_failure(&self.data_dir, &error))?;
         }
-        let (mut words, input) = wish.command_args_and_stdin();
-        if wish.network.is_some() {
+        let (mut words, input) = setup_request.command_args_and_stdin();
+        if setup_request.network.is_some() {
             // The power may have failed after the network was created, but before the wish was
             // deleted.
             if has_node {
@@ -149,9 +153,9 @@ impl NodeMaker {
                 return Ok(Attempt::Ended(Ok(told.to_owned())));
             }
             // The network's start time is taken from our clock, and can never be changed.
-            if !wish.local_clock && !SystemClock::start().now().synchronised {
+            if !setup_request.local_clock && !SystemClock::start().now().synchronised {
                 let message = "no time server has set the clock of this board yet; if your internet works, let UDP port 123 through your router";
-                return Err(Failure::new(Exit::Later, "clock", message));
+                return Err(CommandError::new(Exit::Later, "clock", message));
             }
             words.extend_from_slice(&self.arguments.network_new);
         }
@@ -159,26 +163,29 @@ impl NodeMaker {
         words.extend_from_slice(&self.arguments.both);
         let child =
             spawn_with_input("/proc/self/exe", &words, input).map_err(|error| no_start(&error))?;
-        Ok(Attempt::Running(wish, child))
+        Ok(Attempt::Running(setup_request, child))
     }
 
     /// Writes what the node is to find in its data directory, and replaces what an earlier wish has
     /// left there. Settings do not go into the configuration, which the page could not change.
-    fn write_data_files(&self, wish: &Wish) -> std::io::Result<()> {
-        let way = wish.returning().map(|(way, _)| way);
+    fn write_data_files(&self, setup_request: &SetupRequest) -> std::io::Result<()> {
+        let way = setup_request.returning().map(|(way, _)| way);
         let Unpacked { mut pending, mut last, payouts } =
-            wish.backup().map(|backup| unpack(backup, way)).unwrap_or_default();
-        last.has_other_password = last.made_at.is_some() && wish.has_other_password;
-        pending.is_by_cold_key = wish.cold_key.is_some();
+            setup_request.backup().map(|backup| unpack(backup, way)).unwrap_or_default();
+        last.has_other_password = last.made_at.is_some() && setup_request.has_other_password;
+        pending.is_by_cold_key = setup_request.cold_key.is_some();
 
         pending.write(&self.data_dir)?;
         last.write(&self.data_dir)?;
         payout_file::write_restored(&self.data_dir, payouts.as_ref())?;
-        SettingsFile::in_dir(&self.data_dir).write(&wish.settings())
+        SettingsFile::in_dir(&self.data_dir).write(&setup_request.settings())
     }
 
     /// Tells the page how an attempt has ended, and forgets the wish unless another attempt follows.
-    pub(crate) fn conclude(&self, outcome: &Result<String, Failure>) -> Result<(), Failure> {
+    pub(crate) fn conclude(
+        &self,
+        outcome: &Result<String, CommandError>,
+    ) -> Result<(), CommandError> {
         let is_final = !outcome.as_ref().is_err_and(|failure| failure.exit() == Exit::Later);
         match outcome {
             Err(failure) if !file::exists(&self.config)? => {
@@ -189,16 +196,16 @@ impl NodeMaker {
                 } else {
                     Progress::Waiting { code, message }
                 };
-                self.wish_files.report(&progress)?;
+                self.setup_files.report(&progress)?;
             }
-            _ => self.wish_files.clear()?,
+            _ => self.setup_files.clear()?,
         }
         if is_final { file::remove(&self.pending) } else { Ok(()) }
     }
 
     /// Deletes the wish and its progress, when the node exists.
-    pub(crate) fn clean_up(&self) -> Result<(), Failure> {
-        self.wish_files.clear()?;
+    pub(crate) fn clean_up(&self) -> Result<(), CommandError> {
+        self.setup_files.clear()?;
         file::remove(&self.pending)
     }
 }
@@ -214,11 +221,11 @@ impl Attempt {
 
     /// Waits for the end, and says for the owner what was done. A failure that is worth another
     /// attempt has the exit code [`Exit::Later`].
-    pub(crate) fn wait(self) -> Result<String, Failure> {
+    pub(crate) fn wait(self) -> Result<String, CommandError> {
         match self {
-            Attempt::Running(wish, child) => {
+            Attempt::Running(setup_request, child) => {
                 let told = interpret(&child.wait_with_output().map_err(|error| no_start(&error))?)?;
-                if let Ok(Some(contact)) = wish.contact()
+                if let Ok(Some(contact)) = setup_request.contact()
                     && let Some(warning) = contact_warning(&contact)
                 {
                     return Ok(format!("{told}{warning}\n"));
@@ -230,12 +237,12 @@ impl Attempt {
     }
 }
 
-fn no_start(error: &std::io::Error) -> Failure {
-    Failure::new(Exit::Later, "first_boot", "hypernode cannot be run").with_cause(error)
+fn no_start(error: &std::io::Error) -> CommandError {
+    CommandError::new(Exit::Later, "first_boot", "hypernode cannot be run").with_cause(error)
 }
 
 /// Turns the output of `join` or `network new` into words for the owner.
-fn interpret(output: &Output) -> Result<String, Failure> {
+fn interpret(output: &Output) -> Result<String, CommandError> {
     let code = output.status.code().and_then(|code| u8::try_from(code).ok());
     let exit = match code.map(Exit::from_code) {
         // There is no exit code if a signal killed the command.
@@ -245,14 +252,14 @@ fn interpret(output: &Output) -> Result<String, Failure> {
     let answers = serde_json::Deserializer::from_slice(&output.stdout).into_iter();
     match answers.map_while(Result::ok).last() {
         Some(Answer::Failed { error }) => {
-            let mut failure = Failure::new(exit, error.code, error.message);
+            let mut failure = CommandError::new(exit, error.code, error.message);
             if let Some(action) = error.action {
                 failure = failure.action(action);
             }
             Err(failure)
         }
         Some(Answer::Made(outcome)) => Ok(describe(&outcome) + "\n"),
-        None => Err(Failure::new(exit, "first_boot", String::from_utf8_lossy(&output.stderr))),
+        None => Err(CommandError::new(exit, "first_boot", String::from_utf8_lossy(&output.stderr))),
     }
 }
 
@@ -296,13 +303,13 @@ mod tests {
         NodeMaker {
             config: dir.join("hypernode.toml"),
             data_dir: dir.to_owned(),
-            wish_files: WishFiles::in_dir(dir),
+            setup_files: SetupFiles::in_dir(dir),
             pending: dir.join("pending.toml"),
             arguments: CommandArguments::default(),
         }
     }
 
-    fn outcome(status: i32, stdout: &str) -> Result<String, Failure> {
+    fn outcome(status: i32, stdout: &str) -> Result<String, CommandError> {
         let status = ExitStatus::from_raw(status);
         interpret(&Output { status, stdout: stdout.into(), stderr: Vec::new() })
     }
@@ -316,12 +323,12 @@ mod tests {
         let message = "no".to_owned();
         maker.conclude(&outcome(69 << 8, &error("unreachable"))).unwrap();
         let waiting = Progress::Waiting { code: "unreachable".into(), message: message.clone() };
-        assert_eq!(maker.wish_files.progress(), waiting);
+        assert_eq!(maker.setup_files.progress(), waiting);
         maker.conclude(&outcome(9, "")).unwrap();
         assert!(maker.pending.exists(), "a command that was killed is run again");
         maker.conclude(&outcome(1 << 8, &error("expired"))).unwrap();
         assert_eq!(
-            maker.wish_files.progress(),
+            maker.setup_files.progress(),
             Progress::Failed { code: "expired".into(), message }
         );
         assert!(!maker.pending.exists());
@@ -332,9 +339,12 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let maker = maker(dir.path());
         std::fs::write(&maker.config, "").unwrap();
-        maker.wish_files.leave(&Wish { network: Some("other".into()), ..Wish::default() }).unwrap();
+        maker
+            .setup_files
+            .leave(&SetupRequest { network: Some("other".into()), ..SetupRequest::default() })
+            .unwrap();
         assert!(maker.begin().unwrap().is_none());
-        assert!(!maker.wish_files.has_wish());
+        assert!(!maker.setup_files.has_request());
     }
 
     #[test]

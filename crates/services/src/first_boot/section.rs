@@ -8,14 +8,14 @@
 use std::ops::Range;
 use std::path::Path;
 
-use hypernode_base::input::stored_toml;
+use hypernode_cli_support::input::stored_toml;
 use hypernode_node::disk::toml_error;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use toml::{Table, Value};
 
 use super::change::{SystemChange, SystemChangeError};
-use super::wish::{Mistake, Wish};
+use super::setup_request::{SetupRequest, ValidationError};
 use super::wlan::{Wlan, WlanError};
 use super::{join, ssh_key};
 use crate::update::settings::{self, Settings};
@@ -106,7 +106,7 @@ pub(crate) enum SectionError {
     #[error(transparent)]
     Wlan(#[from] WlanError),
     #[error(transparent)]
-    Hypernode(#[from] Mistake),
+    Hypernode(#[from] ValidationError),
     #[error(transparent)]
     Change(#[from] SystemChangeError),
 }
@@ -250,8 +250,8 @@ fn hypernode_section_changes(mut section: Value) -> Result<Vec<SystemChange>, Se
             }
         }
     }
-    let wish = read::<Wish>(section)?.validated()?;
-    changes.push(join::save(&wish));
+    let setup_request = read::<SetupRequest>(section)?.validated()?;
+    changes.push(join::save(&setup_request));
     Ok(changes)
 }
 

@@ -1,7 +1,7 @@
 //! Puts right what a word processor or a mail does to the file on a card. Its owner sees no error
 //! message, only a board that does not come online.
 
-use hypernode_base::input::stored_toml::has_open_quote;
+use hypernode_cli_support::input::stored_toml::has_open_quote;
 use hypernode_node::disk::toml_error::CURLY_QUOTES;
 use toml::de::DeTable;
 

@@ -19,10 +19,10 @@ use std::fs;
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::file;
-use hypernode_base::text::progress::Progress;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::file;
+use hypernode_cli_support::text::progress::Progress;
 use hypernode_core::types::hash::{Hash, hash};
 use hypernode_core::types::{codec, hex};
 use hypernode_node::disk::directory::{self, Lock};
@@ -62,7 +62,7 @@ pub struct Export {
 
 #[derive(Serialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
-enum Line<'a> {
+enum ExportEntry<'a> {
     Network { schema: &'a str, id: Option<Hash> },
     Seal(&'a StoredSeal),
     Block(Block<'a>),
@@ -109,7 +109,7 @@ pub(crate) fn was_put_aside(data_dir: &Path) -> bool {
 impl OldDatabase {
     /// Locks the old database, if there is one. If the rest of the node `is_old`, an unreadable
     /// database is an error, since the new node could not start with it.
-    pub(crate) fn lock(data_dir: &Path, is_old: bool) -> Result<Option<OldDatabase>, Failure> {
+    pub(crate) fn lock(data_dir: &Path, is_old: bool) -> Result<Option<OldDatabase>, CommandError> {
         let dir = data_dir.join("chain");
         if !file::exists(&dir.join("data.mdb"))? {
             return Ok(None);
@@ -124,7 +124,7 @@ impl OldDatabase {
                     "the database in {} is damaged, or from a machine with another word size",
                     dir.display()
                 );
-                return Err(Failure::new(Exit::Damaged, "database", message)
+                return Err(CommandError::new(Exit::Damaged, "database", message)
                     .action("move it away, and migrate again; other founders have the old chain"));
             }
             Some(_) | None => return Ok(None),
@@ -139,7 +139,7 @@ impl OldDatabase {
     }
 
     /// Exports the whole database to a file of JSON lines beside its directory.
-    pub(crate) fn export(&self) -> Result<Export, Failure> {
+    pub(crate) fn export(&self) -> Result<Export, CommandError> {
         let file = file::with_suffix(&self.dir, "format-1.jsonl");
         let mut export = Export::default();
         let draft = files::write_draft(&file, &self.dir.join("data.mdb"), |to| {
@@ -154,7 +154,7 @@ impl OldDatabase {
         let mut exporter =
             Exporter { writer, height: BlocksAtHeight::default(), summary: Export::default() };
         let id = raw::read_metadata(&self.dir)?.network;
-        exporter.write_line(&Line::Network { schema: "hypernode.old-chain/1", id })?;
+        exporter.write_line(&ExportEntry::Network { schema: "hypernode.old-chain/1", id })?;
         let mut progress = Progress::new();
         let flaws = raw::visit_rows(
             &self.dir,
@@ -163,8 +163,12 @@ impl OldDatabase {
         )?;
         exporter.flush_height()?;
         for flaw in &flaws.kept {
-            let line =
-                Line::Damaged { table: "tree", key: flaw.key.clone(), value: None, why: &flaw.why };
+            let line = ExportEntry::Damaged {
+                table: "tree",
+                key: flaw.key.clone(),
+                value: None,
+                why: &flaw.why,
+            };
             exporter.write_line(&line)?;
         }
         exporter.writer.flush()?;
@@ -172,7 +176,7 @@ impl OldDatabase {
     }
 
     /// Makes room for the new database. Returns where the old one is now.
-    pub(crate) fn put_aside(self) -> Result<PathBuf, Failure> {
+    pub(crate) fn put_aside(self) -> Result<PathBuf, CommandError> {
         let aside = file::with_suffix(&self.dir, "format-1");
         let moved = fs::rename(&self.dir, &aside)
             .and_then(|()| directory::sync(directory::folder_of(&aside)));
@@ -190,7 +194,7 @@ impl<W: Write> Exporter<W> {
             }
             ("seals", Some(value)) => self.export_seal(value)?,
             (_, Some(value)) => {
-                self.write_line(&Line::Row {
+                self.write_line(&ExportEntry::Row {
                     table,
                     key: hex::encode(&key),
                     value: hex::encode(value),
@@ -206,14 +210,19 @@ impl<W: Write> Exporter<W> {
         self.summary.damaged += 1;
         let key = Some(hex::encode(&key));
         let value = Some(hex::encode(stored));
-        self.write_line(&Line::Damaged { table, key, value, why: "it is not what was written" })
+        self.write_line(&ExportEntry::Damaged {
+            table,
+            key,
+            value,
+            why: "it is not what was written",
+        })
     }
 
     /// Writes a seal's line. Returns false if the row cannot be decoded.
     fn export_seal(&mut self, value: &[u8]) -> io::Result<bool> {
         let Some(seal) = decode(value) else { return Ok(false) };
         self.summary.seals += 1;
-        self.write_line(&Line::Seal(&seal))?;
+        self.write_line(&ExportEntry::Seal(&seal))?;
         Ok(true)
     }
 
@@ -246,7 +255,7 @@ impl<W: Write> Exporter<W> {
         for (hash, (stored, messages)) in &blocks {
             let signed = stored.as_ref().map(|stored| &stored.header);
             self.summary.blocks += 1;
-            self.write_line(&Line::Block(Block {
+            self.write_line(&ExportEntry::Block(Block {
                 height: number,
                 hash: *hash,
                 best: best == Some(*hash),
@@ -258,7 +267,7 @@ impl<W: Write> Exporter<W> {
         Ok(())
     }
 
-    fn write_line(&mut self, line: &Line<'_>) -> io::Result<()> {
+    fn write_line(&mut self, line: &ExportEntry<'_>) -> io::Result<()> {
         serde_json::to_writer(&mut self.writer, line)?;
         self.writer.write_all(b"\n")
     }

@@ -5,9 +5,9 @@ use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::file::{self, with_suffix, write_failure};
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::file::{self, with_suffix, write_failure};
 use hypernode_node::disk::directory::LockError;
 use hypernode_node::disk::draft::Draft;
 
@@ -16,14 +16,14 @@ pub(crate) fn write_draft(
     path: &Path,
     like: &Path,
     write: impl FnOnce(&mut File) -> io::Result<()>,
-) -> Result<Draft, Failure> {
+) -> Result<Draft, CommandError> {
     let made = Draft::with_permissions_of(path, like)
         .and_then(|mut draft| write(draft.file()).map(|()| draft));
     made.map_err(|error| write_failure(path, &error))
 }
 
 /// Gives a draft its name. A file of that name is an error, unless an earlier run wrote the same.
-pub(crate) fn commit_draft(draft: Draft, path: &Path) -> Result<(), Failure> {
+pub(crate) fn commit_draft(draft: Draft, path: &Path) -> Result<(), CommandError> {
     if !file::exists(path)? {
         return draft.persist_noclobber(path).map_err(|error| write_failure(path, &error));
     }
@@ -39,7 +39,7 @@ pub(crate) fn replace_with_backup(
     path: &Path,
     suffix: &str,
     write: impl FnOnce(&mut File) -> io::Result<()>,
-) -> Result<PathBuf, Failure> {
+) -> Result<PathBuf, CommandError> {
     // Replace a symlink's target and not the link, since other nodes may share the file.
     let path = &fs::canonicalize(path).map_err(|error| write_failure(path, &error))?;
     let kept = with_suffix(path, suffix);
@@ -50,21 +50,23 @@ pub(crate) fn replace_with_backup(
 }
 
 /// Like [`replace_with_backup`], with `text` as the new contents.
-pub(crate) fn replace_text(path: &Path, suffix: &str, text: &str) -> Result<PathBuf, Failure> {
+pub(crate) fn replace_text(path: &Path, suffix: &str, text: &str) -> Result<PathBuf, CommandError> {
     replace_with_backup(path, suffix, |file| file.write_all(text.as_bytes()))
 }
 
-pub(crate) fn already_exists(path: &Path) -> Failure {
-    Failure::new(Exit::Failed, "exists", format!("{} exists already", path.display()))
+pub(crate) fn already_exists(path: &Path) -> CommandError {
+    CommandError::new(Exit::Failed, "exists", format!("{} exists already", path.display()))
         .action("it is never overwritten: move it away, and migrate again")
 }
 
 /// A lock of the old node could not be taken.
-pub(crate) fn lock_failure(dir: &Path, error: LockError) -> Failure {
+pub(crate) fn lock_failure(dir: &Path, error: LockError) -> CommandError {
     match error {
-        LockError::Held { .. } => Failure::new(Exit::Later, "in_use", dir.display().to_string())
-            .with_cause(&error)
-            .action("stop the node, and migrate again"),
+        LockError::Held { .. } => {
+            CommandError::new(Exit::Later, "in_use", dir.display().to_string())
+                .with_cause(&error)
+                .action("stop the node, and migrate again")
+        }
         LockError::Io(error) => {
             file::io_failure("file", format!("{} cannot be locked", dir.display()), &error)
         }

@@ -6,9 +6,9 @@
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::{file, network_file};
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::{file, network_file};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::toml_size;
 use serde::Deserialize;
@@ -83,7 +83,7 @@ pub fn is_old(path: &Path) -> bool {
     path.is_file() && read(path).is_ok_and(|text| is_old_network_file(&text))
 }
 
-fn read(path: &Path) -> Result<String, Failure> {
+fn read(path: &Path) -> Result<String, CommandError> {
     file::read(path, network_file::FILE_BYTES_MAX, "network file")
 }
 
@@ -93,14 +93,14 @@ fn is_old_network_file(text: &str) -> bool {
 
 impl OldNetwork {
     /// Reads an old network file and derives its successor. `None` if the file is not old.
-    pub(crate) fn read(path: &Path) -> Result<Option<OldNetwork>, Failure> {
+    pub(crate) fn read(path: &Path) -> Result<Option<OldNetwork>, CommandError> {
         let text = read(path)?;
         if !is_old_network_file(&text) {
             return Ok(None);
         }
         let wrong = |why: &str| {
             let message = format!("old network file {} is wrong: {why}", path.display());
-            Failure::new(Exit::Configuration, "network", message)
+            CommandError::new(Exit::Configuration, "network", message)
                 .action("take the file of another founder; nothing has been changed")
         };
         toml_size::check(&text).map_err(|error| wrong(&error.to_string()))?;
@@ -116,7 +116,7 @@ impl OldNetwork {
     }
 
     /// Replaces the file with that of the successor. Returns where the old file is kept.
-    pub(crate) fn replace(&self) -> Result<PathBuf, Failure> {
+    pub(crate) fn replace(&self) -> Result<PathBuf, CommandError> {
         let text = format!("# Made by `hypernode db migrate`.\n{}", self.successor.to_toml());
         files::replace_text(&self.path, "format-1", &text)
     }
@@ -201,7 +201,7 @@ mod tests {
 
     const OLD: &str = include_str!("../../../../tests/released/format-1/network.toml");
 
-    fn migrated(text: &str) -> Result<OldNetwork, Failure> {
+    fn migrated(text: &str) -> Result<OldNetwork, CommandError> {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, text).unwrap();
         OldNetwork::read(file.path()).map(Option::unwrap)

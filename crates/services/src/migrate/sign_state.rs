@@ -8,8 +8,8 @@ use std::fs::File;
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
 use hypernode_core::types::codec;
 use hypernode_core::types::hash::{Hash, hash};
 use hypernode_core::types::key::PublicKey;
@@ -110,7 +110,7 @@ fn decode(page: &[u8]) -> Option<(u32, OldContent)> {
 
 impl OldSignState {
     /// Locks and reads the old sign state, if the directory has one.
-    pub(crate) fn lock(dir: &Path, key: PublicKey) -> Result<Option<OldSignState>, Failure> {
+    pub(crate) fn lock(dir: &Path, key: PublicKey) -> Result<Option<OldSignState>, CommandError> {
         if !is_old(dir) {
             return Ok(None);
         }
@@ -123,7 +123,7 @@ impl OldSignState {
         let path = dir.join(FILE);
         if head.key != key {
             let message = format!("{} belongs to another key, {}", path.display(), head.key);
-            return Err(Failure::new(Exit::Configuration, "sign_state", message)
+            return Err(CommandError::new(Exit::Configuration, "sign_state", message)
                 .action("correct `key` or `sign_dir`; nothing has been changed"));
         }
 
@@ -145,7 +145,7 @@ impl OldSignState {
     }
 
     /// Replaces the file with a sign state for the new network. Returns where the old file is kept.
-    pub(crate) fn replace(&self, network_id: Hash) -> Result<PathBuf, Failure> {
+    pub(crate) fn replace(&self, network_id: Hash) -> Result<PathBuf, CommandError> {
         let state = SignState { protection: self.protection, ..SignState::default() };
         files::replace_with_backup(&self.path, &format!("format-{}", self.format), |file| {
             let identity = Some(Identity::of(file)?);
@@ -191,7 +191,7 @@ mod tests {
         let old = OldSignState::lock(dir.path(), key).unwrap().unwrap();
         old.replace(Hash([1; 32])).unwrap();
         drop(old);
-        let new = SignStateFile::open_held(dir.path(), Hash([1; 32]), key).unwrap();
+        let new = SignStateFile::open_existing(dir.path(), Hash([1; 32]), key).unwrap();
         assert_eq!(new.state().protection, ProtectionState::Unproven(UnprovenReason::Retired));
     }
 }

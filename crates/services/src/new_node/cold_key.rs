@@ -1,14 +1,14 @@
 //! Asks the members of a network to give a new board the place of a cold key's owner.
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::cold_file::{ColdKeyFile, cold_order_limit_failure};
-use hypernode_base::input::peer_client::{PeerClient, with_peer};
-use hypernode_base::text::output::print_stderr;
-use hypernode_core::types::cold_key::{ColdAnswer, ColdMessage, ColdOrder, ColdRefusal, Role};
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::cold_file::{ColdKeyFile, cold_order_limit_failure};
+use hypernode_cli_support::input::peer_client::{PeerClient, with_peer};
+use hypernode_cli_support::text::output::print_stderr;
+use hypernode_core::types::cold_key::{ColdAnswer, ColdMessage, ColdRefusal, KeyReplacement, Role};
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::SecretKey;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 
 /// What is checked about the old board before the new one takes its place.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub(super) fn reclaim_membership(
     hosts: &[HostPort],
     board: &SecretKey,
     takeover: Takeover,
-) -> Result<ColdAnswer, Failure> {
+) -> Result<ColdAnswer, CommandError> {
     let mut refusal = None;
     for host in hosts {
         let answer = with_peer(file.network.id(), host, async |client: &mut PeerClient<'_>| {
@@ -42,7 +42,7 @@ pub(super) fn reclaim_membership(
         }
     }
     Err(refusal.unwrap_or_else(|| {
-        Failure::new(Exit::Unreachable, "unreachable", "no member has answered").action(
+        CommandError::new(Exit::Unreachable, "unreachable", "no member has answered").action(
             "add --peer HOST:PORT with the present address of a member; a lone founder needs a backup of the key",
         )
     }))
@@ -53,7 +53,7 @@ async fn send_cold_order(
     file: &ColdKeyFile,
     board: &SecretKey,
     takeover: Takeover,
-) -> Result<ColdAnswer, Failure> {
+) -> Result<ColdAnswer, CommandError> {
     let known = cold_request(client, ColdMessage::Ask(file.key.public())).await?;
     let cold = known.cold;
     if cold.wanted.unwrap_or(cold.board) == board.public() {
@@ -61,11 +61,11 @@ async fn send_cold_order(
     }
     if known.is_needed && takeover == Takeover::UnlessNeeded {
         let message = "the other members cannot decide anything without your old board";
-        return Err(Failure::new(Exit::Failed, "needed", message)
+        return Err(CommandError::new(Exit::Failed, "needed", message)
             .action("restore its key from a backup file, or start a new network"));
     }
     if known.is_running && takeover == Takeover::UnlessRunning {
-        return Err(Failure::new(
+        return Err(CommandError::new(
             Exit::Failed,
             "running",
             "the cold key is right, but your old board still runs",
@@ -73,37 +73,37 @@ async fn send_cold_order(
         .action("if it is stolen, or is to lose its place all the same, add --force"));
     }
     let number = cold.number.saturating_add(1);
-    let order = ColdOrder::sign(Role::Board, number, [&file.key, board], &file.network.id());
+    let order = KeyReplacement::sign(Role::Board, number, [&file.key, board], &file.network.id());
     cold_request(client, ColdMessage::Order(Box::new(order))).await
 }
 
 async fn cold_request(
     client: &mut PeerClient<'_>,
     asked: ColdMessage,
-) -> Result<ColdAnswer, Failure> {
-    client.send(&Message::Cold(asked));
+) -> Result<ColdAnswer, CommandError> {
+    client.send(&PeerMessage::Cold(asked));
     loop {
-        if let Message::Cold(ColdMessage::Answer(answer)) = &*client.receive().await? {
+        if let PeerMessage::Cold(ColdMessage::Answer(answer)) = &*client.receive().await? {
             return answer.map_err(cold_failure);
         }
     }
 }
 
-fn cold_failure(why: ColdRefusal) -> Failure {
+fn cold_failure(why: ColdRefusal) -> CommandError {
     let by_hand = "ask a member for an invitation";
     match why {
         ColdRefusal::Unknown => {
             let message =
                 "this is the cold key of no member: it was replaced, or its member was dropped";
-            Failure::new(Exit::Failed, "unknown_key", message)
+            CommandError::new(Exit::Failed, "unknown_key", message)
                 .action(format!("use your newest cold key, or {by_hand}"))
         }
         ColdRefusal::Used => {
-            Failure::new(Exit::Failed, "used", "the key of this node has been in use")
+            CommandError::new(Exit::Failed, "used", "the key of this node has been in use")
                 .action("move the node's files away, or choose another place with --dir")
         }
         ColdRefusal::TooMany => cold_order_limit_failure().action(by_hand),
-        ColdRefusal::Invalid | ColdRefusal::Later => Failure::new(
+        ColdRefusal::Invalid | ColdRefusal::Later => CommandError::new(
             Exit::Later,
             "not_ready",
             "the members cannot take the order at the moment",

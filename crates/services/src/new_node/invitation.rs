@@ -4,16 +4,16 @@
 //! the network must have the id that the invitation names. The seal that it names is listed as a
 //! checkpoint in our network file, so the node refuses every chain that does not contain it.
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::invitation::Invitation;
-use hypernode_base::input::peer_client::{NO_ROUTE_ADVICE, PeerClient, with_peer};
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::invitation::Invitation;
+use hypernode_cli_support::input::peer_client::{NO_ROUTE_ADVICE, PeerClient, with_peer};
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::invitation::{JoinRequest, JoinVerdict};
 use hypernode_core::types::key::{PublicKey, Verifier};
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{Listed, Network};
 
@@ -32,8 +32,8 @@ pub(super) fn ask_members(
     invitation: &Invitation,
     applicant: PublicKey,
     name: Name,
-) -> Result<JoinAnswer, Failure> {
-    let mut failures: Vec<Failure> = Vec::new();
+) -> Result<JoinAnswer, CommandError> {
+    let mut failures: Vec<CommandError> = Vec::new();
     for host in &invitation.endpoints {
         let answer = with_peer(invitation.network_id, host, async |client: &mut PeerClient<'_>| {
             request_join(client, invitation, applicant, name).await
@@ -48,7 +48,7 @@ pub(super) fn ask_members(
     if let Some(answer) = answer {
         return Err(answer.clone());
     }
-    let all: Vec<&str> = failures.iter().map(Failure::message).collect();
+    let all: Vec<&str> = failures.iter().map(CommandError::message).collect();
     let action = if invitation.endpoints.iter().all(HostPort::is_private) {
         "this invitation works only in your friend's home network or VPN. If you are in it, ask whether the node runs; if not, ask for one \
          made with `hypernode invite --address`"
@@ -57,7 +57,7 @@ pub(super) fn ask_members(
     } else {
         "ask your friend whether the node runs, whether these addresses are right, and whether its port is open; then give the same command again"
     };
-    Err(Failure::new(Exit::Unreachable, "unreachable", all.join("; ")).action(action))
+    Err(CommandError::new(Exit::Unreachable, "unreachable", all.join("; ")).action(action))
 }
 
 /// Checks that the node knows the seal of the invitation, and only then asks to join: the
@@ -67,14 +67,14 @@ async fn request_join(
     invitation: &Invitation,
     applicant: PublicKey,
     name: Name,
-) -> Result<JoinAnswer, Failure> {
+) -> Result<JoinAnswer, CommandError> {
     let seal = invitation.seal;
     let mut checkpoint = None;
     // Seal 0 is the genesis, which follows from the network file and need not be asked for.
     if let Some(after) = seal.index.checked_sub(1) {
-        client.send(&Message::WantSeals { request: 1, after });
+        client.send(&PeerMessage::WantSeals { request: 1, after });
         let seals = loop {
-            if let Message::Seals { seals, .. } = &*client.receive().await? {
+            if let PeerMessage::Seals { seals, .. } = &*client.receive().await? {
                 break seals.clone();
             }
         };
@@ -90,15 +90,15 @@ async fn request_join(
     let verifier = Verifier::default();
     let key = invitation.one_time_key();
     let request = JoinRequest::sign(&key, invitation.voucher, applicant, name, &id, &verifier);
-    client.send(&Message::Join(Box::new(request)));
+    client.send(&PeerMessage::Join(Box::new(request)));
 
     let mut recoveries = String::new();
     let (verdict, definition) = loop {
         let message = client.receive().await?;
-        if let Message::Recoveries(text) = &*message {
+        if let PeerMessage::Recoveries(text) = &*message {
             recoveries.clone_from(text);
         }
-        if let Message::Joined { verdict, definition } = &*message {
+        if let PeerMessage::Joined { verdict, definition } = &*message {
             break (*verdict, definition.clone());
         }
     };
@@ -118,7 +118,7 @@ fn build_invited_network(
     definition: &[u8],
     checkpoint: Option<Checkpoint>,
     recoveries: &str,
-) -> Result<Network, Failure> {
+) -> Result<Network, CommandError> {
     if hash("network", &[definition]) != invitation.network_id {
         return Err(other_network());
     }
@@ -143,17 +143,17 @@ fn build_invited_network(
     Network::parse(&network.to_toml()).map_err(|error| other_network().with_cause(&error))
 }
 
-fn other_network() -> Failure {
+fn other_network() -> CommandError {
     invitation_failure("other_network", "the member describes another network")
 }
 
-fn invitation_failure(code: &'static str, message: &str) -> Failure {
-    Failure::new(Exit::Failed, code, message).action("ask your friend for a new invitation")
+fn invitation_failure(code: &'static str, message: &str) -> CommandError {
+    CommandError::new(Exit::Failed, code, message).action("ask your friend for a new invitation")
 }
 
 /// The name under which our request stands, and whether a member has it already. `None` if we are a
 /// member.
-fn interpret_verdict(verdict: JoinVerdict) -> Result<Option<(Name, bool)>, Failure> {
+fn interpret_verdict(verdict: JoinVerdict) -> Result<Option<(Name, bool)>, CommandError> {
     let exit = if matches!(verdict, JoinVerdict::Full) { Exit::Later } else { Exit::Failed };
     let (code, why, action) = match verdict {
         JoinVerdict::Stands { name, is_taken } => return Ok(Some((name, is_taken))),
@@ -177,5 +177,5 @@ fn interpret_verdict(verdict: JoinVerdict) -> Result<Option<(Name, bool)>, Failu
             "ask your friend to look at `hypernode members`, and try again later",
         ),
     };
-    Err(Failure::new(exit, code, why).action(action))
+    Err(CommandError::new(exit, code, why).action(action))
 }

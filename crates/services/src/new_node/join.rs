@@ -3,13 +3,13 @@
 
 use std::io::ErrorKind;
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::cold_file::ColdKeyFile;
-use hypernode_base::input::config::{Layers, PORT};
-use hypernode_base::input::invitation::Invitation;
-use hypernode_base::input::{file, network_file, secret};
-use hypernode_base::text::output::{escape_path, print_stderr};
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::cold_file::ColdKeyFile;
+use hypernode_cli_support::input::config::{Layers, PORT};
+use hypernode_cli_support::input::invitation::Invitation;
+use hypernode_cli_support::input::{file, network_file, secret};
+use hypernode_cli_support::text::output::{escape_path, print_stderr};
 use hypernode_core::types::cold_key::ColdAnswer;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::Hash;
@@ -27,13 +27,16 @@ use super::{NewNode, NodeOptions, default_listen, wildcard_endpoint};
 
 impl NewNode {
     /// Makes key and directories. Fails if the node exists, and belongs to another network.
-    pub fn prepare_to_join(options: NodeOptions, network_id: Hash) -> Result<NewNode, Failure> {
+    pub fn prepare_to_join(
+        options: NodeOptions,
+        network_id: Hash,
+    ) -> Result<NewNode, CommandError> {
         let node = NewNode::prepare(options)?;
         if node.config_existed {
             let layers = Layers::read(Some(&node.config))?;
             if layers.network()?.id() != network_id {
                 let message = "this node belongs to another network";
-                return Err(Failure::new(Exit::Failed, "exists", message)
+                return Err(CommandError::new(Exit::Failed, "exists", message)
                     .action("choose another place with --dir, and another port with --listen"));
             }
             if node.options.contact.is_some()
@@ -54,7 +57,7 @@ impl NewNode {
         &self,
         invitation: &Invitation,
         name: Name,
-    ) -> Result<JoinStanding, Failure> {
+    ) -> Result<JoinStanding, CommandError> {
         let JoinAnswer { name_and_is_taken, network } =
             ask_members(invitation, self.public_key, name)?;
         let is_member = name_and_is_taken.is_none();
@@ -69,7 +72,7 @@ impl NewNode {
         &self,
         network: &Network,
         peer: Option<HostPort>,
-    ) -> Result<NodeOutcome, Failure> {
+    ) -> Result<NodeOutcome, CommandError> {
         let mut updated = false;
         if self.config_existed {
             updated = update_network_file(self, network)?;
@@ -91,7 +94,7 @@ impl NewNode {
 
     /// Fails if a new node could not start because its port is taken, as by a Python Hypernode. Once
     /// the configuration is written, `--listen` no longer helps.
-    pub fn check_port(&self, network: &Network) -> Result<(), Failure> {
+    pub fn check_port(&self, network: &Network) -> Result<(), CommandError> {
         let at = self.options.listen.unwrap_or_else(|| default_listen(network, &self.public_key));
         if self.config_existed {
             return Ok(());
@@ -108,7 +111,7 @@ impl NewNode {
         } else {
             Endpoint { port, ..at }.to_string()
         };
-        Err(Failure::new(Exit::Failed, "listen", message)
+        Err(CommandError::new(Exit::Failed, "listen", message)
             .action(format!("to run beside it, choose a free port, as with --listen {other}")))
     }
 
@@ -118,7 +121,7 @@ impl NewNode {
         file: &ColdKeyFile,
         peer: Option<HostPort>,
         takeover: Takeover,
-    ) -> Result<(JoinStanding, ColdAnswer), Failure> {
+    ) -> Result<(JoinStanding, ColdAnswer), CommandError> {
         let network = &file.network;
         let peers = list_peers(peer, &file.peers);
         let founders =
@@ -137,7 +140,7 @@ impl NewNode {
         options: NodeOptions,
         text: &str,
         peer: Option<HostPort>,
-    ) -> Result<(NewNode, NodeOutcome), Failure> {
+    ) -> Result<(NewNode, NodeOutcome), CommandError> {
         let file = ColdKeyFile::parse_pasted(text).map_err(|why| unreadable(&why))?;
         let node = NewNode::prepare_to_join(options, file.network.id())?;
         node.reclaim(&file, peer, Takeover::UnlessNeeded)?;
@@ -150,7 +153,7 @@ impl NewNode {
         options: NodeOptions,
         text: &str,
         peer: Option<HostPort>,
-    ) -> Result<(NewNode, NodeOutcome), Failure> {
+    ) -> Result<(NewNode, NodeOutcome), CommandError> {
         let backup = Backup::from_json(text.as_bytes())
             .ok_or_else(|| unreadable("it is no decrypted backup"))?;
         let network =
@@ -173,7 +176,7 @@ impl NewNode {
         network: &Network,
         peers: &[HostPort],
         is_member: bool,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CommandError> {
         if self.config_existed {
             return Ok(());
         }
@@ -203,7 +206,7 @@ fn list_peers(named: Option<HostPort>, stored: &[HostPort]) -> Vec<HostPort> {
 }
 
 /// Gives an existing node a newer file of its network, and says whether that has changed anything.
-fn update_network_file(node: &NewNode, given: &Network) -> Result<bool, Failure> {
+fn update_network_file(node: &NewNode, given: &Network) -> Result<bool, CommandError> {
     let Some(path) = Layers::read(Some(&node.config))?.network_file() else { return Ok(false) };
     let Some(text) = network_file::updated(&path, given)? else { return Ok(false) };
     let old = path.with_extension("old.toml");
@@ -213,7 +216,7 @@ fn update_network_file(node: &NewNode, given: &Network) -> Result<bool, Failure>
     Ok(true)
 }
 
-fn unreadable(why: &str) -> Failure {
-    Failure::new(Exit::Configuration, "key_format", format!("this file cannot be used: {why}"))
+fn unreadable(why: &str) -> CommandError {
+    CommandError::new(Exit::Configuration, "key_format", format!("this file cannot be used: {why}"))
         .action("choose another copy of it on the setup page")
 }

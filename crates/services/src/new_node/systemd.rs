@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::process::Command;
 
-use hypernode_base::input::config;
-use hypernode_base::text::output::shell_quote;
+use hypernode_cli_support::input::config;
+use hypernode_cli_support::text::output::shell_quote;
 
 /// Where packages and administrators put the unit of the service.
 const SYSTEMD_UNIT_PATHS: [&str; 3] = [

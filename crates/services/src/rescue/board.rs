@@ -4,12 +4,12 @@
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::config::Layers;
-use hypernode_base::input::sign_state::sign_state_failure;
-use hypernode_base::input::{file, secret};
-use hypernode_base::text::output::print_stderr;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::config::Layers;
+use hypernode_cli_support::input::sign_state::sign_state_failure;
+use hypernode_cli_support::input::{file, secret};
+use hypernode_cli_support::text::output::print_stderr;
 use hypernode_core::contract::event::StopReason;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::network::Network;
@@ -22,12 +22,12 @@ use hypernode_node::disk::sign_state_file::SignStateFile;
 use hypernode_node::driver::{Rescue, RunError};
 
 use super::database::{self, Checked};
-use super::examine::{self, Known};
+use super::examine::{self, ProcessFacts};
 use super::facts::{Attempts, Check, Facts, FailedStart, Origin, Requests};
 use super::next::{Next, next_step};
 use super::question::Question;
 use super::steps::{Step, steps_of_repair};
-use super::trouble::{Cause, Trouble};
+use super::trouble::{Cause, Diagnosis};
 use crate::change::last_good::LastGood;
 use crate::change::last_good::review::{Finding, Review, advice_for_an_edit};
 use crate::change::repair;
@@ -39,12 +39,12 @@ pub(super) struct Board<'a> {
     /// As they were when the process began.
     requests: Requests,
     checked: RefCell<Option<Checked>>,
-    start_failure: RefCell<Option<Failure>>,
-    repair_failure: RefCell<Option<Failure>>,
+    start_failure: RefCell<Option<CommandError>>,
+    repair_failure: RefCell<Option<CommandError>>,
 }
 
 impl<'a> Board<'a> {
-    pub(super) fn new(config: &'a Path, review: Review) -> Result<Self, Failure> {
+    pub(super) fn new(config: &'a Path, review: Review) -> Result<Self, CommandError> {
         let data_dir = review.layers.data_dir();
         let requests = Requests {
             choice: RepairRequest::Configuration.exists(&data_dir),
@@ -64,7 +64,7 @@ impl<'a> Board<'a> {
     }
 
     /// A board whose owner has asked, so that it looks into all that a start would let pass.
-    pub(super) fn for_command(config: &'a Path, review: Review) -> Result<Self, Failure> {
+    pub(super) fn for_command(config: &'a Path, review: Review) -> Result<Self, CommandError> {
         let mut board = Board::new(config, review)?;
         board.requests.choice = true;
         board.requests.check = true;
@@ -91,7 +91,7 @@ impl<'a> Board<'a> {
             failed_start: self.start_failure.borrow().as_ref().map(classify_failed_start),
         };
         let check = self.checked.borrow().as_ref().map(|checked| checked.check);
-        let known = Known { requests: self.requests, attempts, check };
+        let known = ProcessFacts { requests: self.requests, attempts, check };
         examine::gather_facts(self.config, &self.review, known)
     }
 
@@ -137,7 +137,7 @@ impl<'a> Board<'a> {
     }
 
     /// Notes that the owner is told of this trouble. The page ends a run of deaths or repairs.
-    pub(super) fn begin_asking(&self, trouble: &Trouble) {
+    pub(super) fn begin_asking(&self, trouble: &Diagnosis) {
         RepairRequest::delete_all(&self.layers().data_dir());
         let question = serde_json::json!(self.question(trouble.clone()));
         self.mark.update(|mark| {
@@ -148,11 +148,11 @@ impl<'a> Board<'a> {
         });
     }
 
-    pub(super) fn question(&self, trouble: Trouble) -> Question {
+    pub(super) fn question(&self, trouble: Diagnosis) -> Question {
         Question { details: self.explain(&trouble).message_and_advice(), trouble }
     }
 
-    pub(super) fn note_failed_start(&self, failure: Failure) {
+    pub(super) fn note_failed_start(&self, failure: CommandError) {
         self.mark.update(|mark| {
             mark.needs_check = false;
             mark.early_deaths = 0;
@@ -160,7 +160,7 @@ impl<'a> Board<'a> {
         self.start_failure.replace(Some(failure));
     }
 
-    pub(super) fn note_failed_repair(&self, failure: Failure) {
+    pub(super) fn note_failed_repair(&self, failure: CommandError) {
         self.repair_failure.replace(Some(failure));
     }
 
@@ -172,7 +172,7 @@ impl<'a> Board<'a> {
     }
 
     /// Makes a repair that needs no owner, and returns whether it has worked.
-    pub(super) fn repair_by_itself(&self, repair: Repair, trouble: &Trouble) -> bool {
+    pub(super) fn repair_by_itself(&self, repair: Repair, trouble: &Diagnosis) -> bool {
         print_stderr(self.failure_of(trouble.cause).message());
         if let Err(failure) = self.take_steps(&steps_of_repair(repair)) {
             print_stderr(failure.clone().after("the repair has failed").line());
@@ -186,11 +186,11 @@ impl<'a> Board<'a> {
     }
 
     /// Stops at the first step that fails.
-    pub(super) fn take_steps(&self, steps: &[Step]) -> Result<(), Failure> {
+    pub(super) fn take_steps(&self, steps: &[Step]) -> Result<(), CommandError> {
         steps.iter().try_for_each(|step| self.take_step(*step))
     }
 
-    fn take_step(&self, step: Step) -> Result<(), Failure> {
+    fn take_step(&self, step: Step) -> Result<(), CommandError> {
         let layers = self.layers();
         let data_dir = layers.data_dir();
         match step {
@@ -223,7 +223,7 @@ impl<'a> Board<'a> {
     }
 
     /// The node's key, from its file or from the copy.
-    pub(super) fn own_key(&self) -> Result<SecretKey, Failure> {
+    pub(super) fn own_key(&self) -> Result<SecretKey, CommandError> {
         let files = examine::key_files(self.layers());
         let key = match self.facts().key_origin() {
             Some(Origin::File) => files.read_original(),
@@ -234,14 +234,14 @@ impl<'a> Board<'a> {
     }
 
     /// The node's network, from its file or from the copy.
-    pub(super) fn own_network(&self) -> Result<Network, Failure> {
+    pub(super) fn own_network(&self) -> Result<Network, CommandError> {
         match self.facts().network_origin().ok_or_else(copy_lost)? {
             Origin::File => self.layers().network(),
             Origin::Copy => Network::parse(&self.network_copy()?).map_err(|_| copy_lost()),
         }
     }
 
-    fn network_copy(&self) -> Result<String, Failure> {
+    fn network_copy(&self) -> Result<String, CommandError> {
         LastGood::read(self.config)?.network.ok_or_else(copy_lost)
     }
 
@@ -256,7 +256,7 @@ impl<'a> Board<'a> {
     }
 
     /// The error for the log and the page: what was found, and what keeps it from being repaired.
-    pub(super) fn explain(&self, trouble: &Trouble) -> Failure {
+    pub(super) fn explain(&self, trouble: &Diagnosis) -> CommandError {
         let found = self.failure_of(trouble.cause);
         if !trouble.is_disk_at_fault || matches!(found.exit(), Exit::Storage | Exit::Elsewhere) {
             return found;
@@ -273,7 +273,7 @@ impl<'a> Board<'a> {
         disk_failure(&message).action(obstacle.advice().unwrap_or("check the disk"))
     }
 
-    pub(super) fn failure_of(&self, cause: Cause) -> Failure {
+    pub(super) fn failure_of(&self, cause: Cause) -> CommandError {
         let layers = self.layers();
         let data_dir = layers.data_dir();
 
@@ -305,16 +305,16 @@ impl<'a> Board<'a> {
             }
             Cause::NobodyToAsk => {
                 let message = "the sign state is incomplete, and there is no other member to ask";
-                Some(Failure::new(Exit::Damaged, "sign_state", message))
+                Some(CommandError::new(Exit::Damaged, "sign_state", message))
             }
             Cause::KeyElsewhere => {
                 let error = RunError::Stopped(StopReason::KeyElsewhere);
-                Some(Failure::from_run_error("the node cannot run", &error))
+                Some(CommandError::from_run_error("the node cannot run", &error))
             }
             Cause::DiedTwice => {
                 let message = "the node has died twice in a row, just after its start";
                 let advice = "`journalctl -u hypernode` shows how; please report it";
-                Some(Failure::new(Exit::Bug, "crash", message).action(advice))
+                Some(CommandError::new(Exit::Bug, "crash", message).action(advice))
             }
             Cause::Shortage => Some(shortage()),
             Cause::StartFailed => self.start_failure.borrow().clone(),
@@ -323,12 +323,12 @@ impl<'a> Board<'a> {
     }
 
     /// The error for a network file that `is` as these words say.
-    fn network_failure(&self, is: &str) -> Failure {
+    fn network_failure(&self, is: &str) -> CommandError {
         let path = self.layers().network_file().unwrap_or_default();
-        Failure::new(Exit::Configuration, "network", format!("{} {is}", path.display()))
+        CommandError::new(Exit::Configuration, "network", format!("{} {is}", path.display()))
     }
 
-    fn key_failure(&self, cause: Cause) -> Failure {
+    fn key_failure(&self, cause: Cause) -> CommandError {
         let path = self.layers().key();
         let has_sign_state = SignStateFile::look(&self.layers().sign_state_dir()).is_ok();
 
@@ -341,7 +341,7 @@ impl<'a> Board<'a> {
             Err(failure) => failure,
             Ok(_) => {
                 let message = format!("{} does not hold this node's key", path.display());
-                let failure = Failure::new(Exit::Configuration, "key_format", message);
+                let failure = CommandError::new(Exit::Configuration, "key_format", message);
                 if has_sign_state {
                     failure
                 } else {
@@ -353,21 +353,21 @@ impl<'a> Board<'a> {
 }
 
 /// With this exit code, systemd tries again in a moment.
-pub(super) fn shortage() -> Failure {
-    Failure::new(Exit::Later, "shortage", "the node's files cannot be read at present")
+pub(super) fn shortage() -> CommandError {
+    CommandError::new(Exit::Later, "shortage", "the node's files cannot be read at present")
         .action(file_permissions::SHORTAGE_ACTION)
 }
 
-fn classify_failed_start(failure: &Failure) -> FailedStart {
+fn classify_failed_start(failure: &CommandError) -> FailedStart {
     // A node of a devnet ends with the devnet, and needs no page then.
     let exit = if failure.has_code("lives_with") { Exit::Later } else { failure.exit() };
     FailedStart { exit, is_about_database: failure.has_code("database") }
 }
 
-fn disk_failure(message: &str) -> Failure {
-    Failure::new(Exit::Storage, "storage", message).action("check the disk")
+fn disk_failure(message: &str) -> CommandError {
+    CommandError::new(Exit::Storage, "storage", message).action("check the disk")
 }
 
-fn copy_lost() -> Failure {
-    Failure::new(Exit::Damaged, "file", "the copy cannot be read any more")
+fn copy_lost() -> CommandError {
+    CommandError::new(Exit::Damaged, "file", "the copy cannot be read any more")
 }

@@ -5,9 +5,9 @@
 
 use std::path::Path;
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::secret;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::secret;
 use hypernode_node::disk::backup_file::Backup;
 use hypernode_node::disk::json_file;
 use hypernode_node::http::api::ApiError;
@@ -16,7 +16,7 @@ use super::board::Board;
 use super::next::Next;
 use super::question::{Question, RescueDocument};
 use super::steps::steps_of_way;
-use super::trouble::{Trouble, Way};
+use super::trouble::{Diagnosis, RepairAction};
 use super::{backup, is_running, new_key};
 use crate::change::last_good::review::Review;
 use crate::setup::restore::{BackupSummary, refuse};
@@ -28,18 +28,18 @@ pub struct StoppedNode<'a> {
 }
 
 /// One of the ways that are offered for a [`StoppedNode`].
-pub struct ChosenWay<'a> {
+pub struct ChosenAction<'a> {
     board: &'a Board<'a>,
-    trouble: &'a Trouble,
-    way: Way,
+    trouble: &'a Diagnosis,
+    way: RepairAction,
 }
 
 impl<'a> StoppedNode<'a> {
     /// Without a page this reads the whole database, which can take minutes.
-    pub fn examine(config: &'a Path) -> Result<Self, Failure> {
+    pub fn examine(config: &'a Path) -> Result<Self, CommandError> {
         let review = Review::of(config)?;
         if is_running(&review.layers) {
-            return Err(Failure::new(Exit::Later, "in_use", "this node is running")
+            return Err(CommandError::new(Exit::Later, "in_use", "this node is running")
                 .action("see `hypernode status`, or stop the node to have its files examined"));
         }
 
@@ -58,41 +58,41 @@ impl<'a> StoppedNode<'a> {
     }
 
     /// The text of a backup file. It needs no trouble, only the key and the network file.
-    pub fn make_backup(&self, password: &str) -> Result<String, Failure> {
+    pub fn make_backup(&self, password: &str) -> Result<String, CommandError> {
         Ok(backup::gather(&self.board)?.encrypt(password, secret::random()?))
     }
 
     /// Fails unless the page would have this button.
-    pub fn choose(&self, way: Way) -> Result<ChosenWay<'_>, Failure> {
+    pub fn choose(&self, way: RepairAction) -> Result<ChosenAction<'_>, CommandError> {
         if let Some(Question { trouble, .. }) = &self.question
             && trouble.ways.contains(&way)
         {
-            return Ok(ChosenWay { board: &self.board, trouble, way });
+            return Ok(ChosenAction { board: &self.board, trouble, way });
         }
         let message = "this repair does not fit the node's trouble";
-        Err(Failure::new(Exit::Failed, "not_offered", message)
+        Err(CommandError::new(Exit::Failed, "not_offered", message)
             .action("`hypernode repair` lists those that do"))
     }
 }
 
-impl ChosenWay<'_> {
+impl ChosenAction<'_> {
     /// Fails unless the file is a backup of this node.
     pub fn open_backup(
         &self,
         text: &str,
         password: &str,
-    ) -> Result<(Backup, BackupSummary), Failure> {
+    ) -> Result<(Backup, BackupSummary), CommandError> {
         let opened = Backup::decrypt(text, password).map_err(refuse).map_err(to_failure)?;
         let summary = backup::check_origin(self.board, self.trouble.part, &opened);
         Ok((opened, summary.map_err(to_failure)?))
     }
 
     /// Makes the repair. The way `backup` needs the `opened` file.
-    pub fn carry_out(&self, opened: Option<&Backup>) -> Result<(), Failure> {
-        let ChosenWay { board, trouble, way } = *self;
+    pub fn carry_out(&self, opened: Option<&Backup>) -> Result<(), CommandError> {
+        let ChosenAction { board, trouble, way } = *self;
         match (way, opened) {
             (_, Some(opened)) => backup::restore(board, trouble.part, opened)?,
-            (Way::NewNetwork | Way::NewKey, None) => {
+            (RepairAction::NewNetwork | RepairAction::NewKey, None) => {
                 smol::block_on(new_key::plan(board, way)).map_err(to_failure)?;
             }
             (_, None) => board.take_steps(steps_of_way(way, trouble))?,
@@ -107,7 +107,7 @@ impl ChosenWay<'_> {
 }
 
 /// The first trouble, also if a start would repair it without asking.
-fn find_trouble(board: &Board<'_>) -> Result<Option<Trouble>, Failure> {
+fn find_trouble(board: &Board<'_>) -> Result<Option<Diagnosis>, CommandError> {
     loop {
         match board.next_step() {
             Next::CheckDatabase => board.check_database(),
@@ -118,6 +118,6 @@ fn find_trouble(board: &Board<'_>) -> Result<Option<Trouble>, Failure> {
     }
 }
 
-fn to_failure(error: ApiError) -> Failure {
-    Failure::new(Exit::Failed, error.code, error.message).action(error.action)
+fn to_failure(error: ApiError) -> CommandError {
+    CommandError::new(Exit::Failed, error.code, error.message).action(error.action)
 }

@@ -3,10 +3,10 @@
 use std::io::ErrorKind;
 use std::path::Path;
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::config::Layers;
-use hypernode_base::input::file;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::config::Layers;
+use hypernode_cli_support::input::file;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::PublicKey;
 use hypernode_node::disk::file_io::is_shortage;
@@ -24,7 +24,7 @@ const PAGES_PER_REPORT: usize = 2_048;
 /// The result of a check, and the error that describes it unless the database is intact.
 pub(super) struct Checked {
     pub check: Check,
-    pub failure: Option<Failure>,
+    pub failure: Option<CommandError>,
 }
 
 pub(super) fn find_file(data_dir: &Path) -> DatabaseFile {
@@ -78,7 +78,7 @@ pub(super) fn check(layers: &Layers) -> Checked {
         }
         Err(error) => {
             let error = RunError::Store(error);
-            return Checked::failed(Failure::from_run_error("the node cannot run", &error));
+            return Checked::failed(CommandError::from_run_error("the node cannot run", &error));
         }
     };
 
@@ -91,13 +91,17 @@ pub(super) fn check(layers: &Layers) -> Checked {
 }
 
 /// The error for a database that `is` as these words say.
-pub(super) fn failure(data_dir: &Path, is: &str) -> Failure {
-    Failure::new(Exit::Damaged, "database", format!("the database in {} {is}", data_dir.display()))
-        .action("`hypernode db check` says what to do without the page")
+pub(super) fn failure(data_dir: &Path, is: &str) -> CommandError {
+    CommandError::new(
+        Exit::Damaged,
+        "database",
+        format!("the database in {} {is}", data_dir.display()),
+    )
+    .action("`hypernode db check` says what to do without the page")
 }
 
 impl Checked {
-    fn failed(failure: Failure) -> Checked {
+    fn failed(failure: CommandError) -> Checked {
         Checked { check: Check::Failed(failure.exit()), failure: Some(failure) }
     }
 }

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use hypernode_base::exit::Exit;
-use hypernode_base::input::config::Layers;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::config::Layers;
 use hypernode_core::retention::policy::Keep;
 use hypernode_core::types::clock::DAY_MS;
 use hypernode_core::types::hash::Hash;
@@ -13,10 +13,10 @@ use hypernode_core::types::sign::{ProtectionState, UnprovenReason};
 use hypernode_node::disk::file_io::{DiskState, default_unless_shortage, is_shortage};
 use hypernode_node::disk::key_copy::KeyFiles;
 use hypernode_node::disk::key_file::{self, KeyError};
+use hypernode_node::disk::recovery_state::RecoveryState;
 use hypernode_node::disk::restore_file::PendingRestore;
 use hypernode_node::disk::sign_state_file::{SignStateError, SignStateFile};
 use hypernode_node::disk::update_status::{self, UpdateStatus};
-use hypernode_node::disk::way_back::WayBack;
 use hypernode_node::disk::{file_permissions, mount};
 use hypernode_node::host::clock::SystemClock;
 
@@ -33,13 +33,13 @@ use crate::change::repair::find_automatic_set_asides;
 const SET_ASIDE_INTERVAL_MS: u64 = 7 * DAY_MS;
 
 /// What only the running process knows.
-pub(super) struct Known {
+pub(super) struct ProcessFacts {
     pub requests: Requests,
     pub attempts: Attempts,
     pub check: Option<Check>,
 }
 
-pub(super) fn gather_facts(config: &Path, review: &Review, known: Known) -> Facts {
+pub(super) fn gather_facts(config: &Path, review: &Review, known: ProcessFacts) -> Facts {
     let layers = &review.layers;
     let data_dir = layers.data_dir();
     let sign_dir = layers.sign_state_dir();
@@ -170,8 +170,8 @@ pub(super) fn sign_state(layers: &Layers) -> SignState {
 pub(super) fn role(layers: &Layers) -> Role {
     let Ok(network) = layers.network() else { return Role::default() };
     let data_dir = layers.data_dir();
-    let way_back = WayBack::read(&data_dir, &network).unwrap_or_default();
-    let network = way_back.network_in_force(network);
+    let recovery_state = RecoveryState::read(&data_dir, &network).unwrap_or_default();
+    let network = recovery_state.network_in_force(network);
 
     let has_rare_chain = match (layers.settings(), key_file(layers).key()) {
         (Ok(settings), Some(key)) => {
@@ -185,7 +185,7 @@ pub(super) fn role(layers: &Layers) -> Role {
 
     Role {
         is_on_a_coin: network.source == Source::Ledger,
-        is_alone: way_back.is_alone,
+        is_alone: recovery_state.is_alone,
         only_founder: match &network.founders[..] {
             [founder] => Some(founder.public_key),
             _ => None,

@@ -5,7 +5,7 @@
 //! a checksum: its copy, or the sign state, which names the node's key and network. If that is lost,
 //! the database still names the key.
 
-use hypernode_base::exit::Exit;
+use hypernode_cli_support::exit::Exit;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::PublicKey;
 use hypernode_node::disk::file_io::DiskState;

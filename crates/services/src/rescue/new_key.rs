@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use hypernode_base::failure::Failure;
-use hypernode_base::input::config::Layers;
-use hypernode_base::input::host_name;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::input::config::Layers;
+use hypernode_cli_support::input::host_name;
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::Source;
-use hypernode_node::disk::way_back::WayBack;
+use hypernode_node::disk::recovery_state::RecoveryState;
 use hypernode_node::http::api::ApiError;
 use hypernode_node::http::api::change_state::ChangeFiles;
 use hypernode_node::settings::Settings;
@@ -16,17 +16,17 @@ use smol::Timer;
 
 use super::backup::if_readable;
 use super::board::Board;
-use super::trouble::Way;
+use super::trouble::RepairAction;
 use crate::change::prepare::Preparer;
 
 /// How often we look whether the command that makes the node has ended.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Prepares the new node, which the next start installs.
-pub(super) async fn plan(board: &Board<'_>, way: Way) -> Result<(), ApiError> {
+pub(super) async fn plan(board: &Board<'_>, way: RepairAction) -> Result<(), ApiError> {
     let settings = board.layers().settings()?;
     let mut preparer = Preparer::new(Layers::read(Some(board.config))?, &settings);
-    preparer.save_wish(&wish(&settings, way)?)?;
+    preparer.save_request(&setup_request(&settings, way)?)?;
     let progress = loop {
         match preparer.make_node()? {
             Some(progress) => break progress,
@@ -47,19 +47,20 @@ pub(super) async fn plan(board: &Board<'_>, way: Way) -> Result<(), ApiError> {
 
 /// Anybody may join a coin's network. Friends would have to invite the new key, so there it begins a
 /// network of its own, whose page takes an invitation.
-fn wish(settings: &Settings, way: Way) -> Result<Value, Failure> {
+fn setup_request(settings: &Settings, way: RepairAction) -> Result<Value, CommandError> {
     let network = &*settings.network;
     if network.source == Source::Ledger {
-        let way_back = if_readable(WayBack::read(&settings.data_dir, network))?;
-        let peer = settings.peers.iter().chain(&way_back.hosts).next().map(ToString::to_string);
+        let recovery_state = if_readable(RecoveryState::read(&settings.data_dir, network))?;
+        let peer =
+            settings.peers.iter().chain(&recovery_state.hosts).next().map(ToString::to_string);
         return Ok(
-            json!({ "join": way_back.network_in_force(network.clone()).to_toml(), "peer": peer }),
+            json!({ "join": recovery_state.network_in_force(network.clone()).to_toml(), "peer": peer }),
         );
     }
 
     // Only a board that was alone is known to be the founder.
     let name = match way {
-        Way::NewNetwork => network.founders.first().and_then(|founder| founder.name),
+        RepairAction::NewNetwork => network.founders.first().and_then(|founder| founder.name),
         _ => host_name::from_hostname("").ok().or_else(|| Name::parse("board").ok()),
     };
     Ok(json!({ "network": network.name, "name": name }))

@@ -1,13 +1,13 @@
 //! Decides what a node that does not run does next: start, repair a part, or ask its owner.
 //!
-//! The parts are judged in the order of [`Damage`], and the first damaged one decides. The board
+//! The parts are judged in the order of [`DamagedPart`], and the first damaged one decides. The board
 //! repairs it by itself only if that loses nothing and undoes nothing that a person may have done.
 //! Whatever keeps a repair from being made is the disk's trouble, and then saving the key comes first.
 //!
 //! This file has no IO. `examine` gathers the facts, `steps` lists the writes of a repair, and `board`
 //! makes them. `next/model.rs` does the same in a model world.
 
-use hypernode_base::exit::Exit;
+use hypernode_cli_support::exit::Exit;
 use hypernode_node::disk::file_io::DiskState;
 use hypernode_node::disk::key_copy::KeyFileState;
 use hypernode_node::disk::repair_note::Repair;
@@ -16,7 +16,7 @@ use super::facts::{
     Check, ConfigurationState, DatabaseFile, Facts, FailedStart, KeyFile, LostEnd, NetworkContents,
     Origin, SignState,
 };
-use super::trouble::{Cause, Damage, Trouble, Way};
+use super::trouble::{Cause, DamagedPart, Diagnosis, RepairAction};
 use crate::change::last_good::Change;
 
 #[cfg(test)]
@@ -33,11 +33,11 @@ pub(super) enum Next {
     /// Read the whole database without LMDB, which a damaged page can crash. Then decide again.
     CheckDatabase,
     /// Make this repair, and start the process again.
-    Repair(Repair, Trouble),
+    Repair(Repair, Diagnosis),
     /// Start the process again, so that nothing of the node that has run stays on the network.
     Restart,
     /// Serve the page.
-    Ask(Trouble),
+    Ask(Diagnosis),
     /// The page would not help. Either systemd tries again in a moment, or the node must stay down.
     Exit(Cause),
 }
@@ -71,13 +71,14 @@ fn may_repair(facts: &Facts) -> bool {
 }
 
 /// The trouble's own buttons stay if the disk takes writes, since another way may still work.
-fn blame_disk(facts: &Facts, trouble: Trouble) -> Trouble {
-    let mut ways = if facts.disk == DiskState::Writable { trouble.ways } else { vec![Way::Retry] };
-    ways.retain(|way| *way != Way::Download);
+fn blame_disk(facts: &Facts, trouble: Diagnosis) -> Diagnosis {
+    let mut ways =
+        if facts.disk == DiskState::Writable { trouble.ways } else { vec![RepairAction::Retry] };
+    ways.retain(|way| *way != RepairAction::Download);
     if can_make_backup(facts) {
-        ways.insert(0, Way::Download);
+        ways.insert(0, RepairAction::Download);
     }
-    Trouble { is_disk_at_fault: true, ways, ..trouble }
+    Diagnosis { is_disk_at_fault: true, ways, ..trouble }
 }
 
 fn can_make_backup(facts: &Facts) -> bool {
@@ -113,11 +114,11 @@ fn judge_configuration(facts: &Facts) -> Option<Next> {
     }
 }
 
-fn configuration_trouble(facts: &Facts, cause: Cause) -> Trouble {
-    Trouble::new(Damage::Configuration, cause)
-        .offer_if(facts.configuration.differs_from_copy, Way::LastGood)
-        .offer_if(facts.configuration.is_cut && may_keep_files(facts), Way::Keep)
-        .offer(Way::Retry)
+fn configuration_trouble(facts: &Facts, cause: Cause) -> Diagnosis {
+    Diagnosis::new(DamagedPart::Configuration, cause)
+        .offer_if(facts.configuration.differs_from_copy, RepairAction::LastGood)
+        .offer_if(facts.configuration.is_cut && may_keep_files(facts), RepairAction::Keep)
+        .offer(RepairAction::Retry)
 }
 
 /// Whether the files as they are describe this node, and none is known to be damaged. They must also
@@ -145,10 +146,10 @@ fn judge_network_file(facts: &Facts) -> Option<Next> {
     };
 
     let has_copy = facts.has_network_copy();
-    let trouble = Trouble::new(Damage::NetworkFile, cause)
-        .offer(if has_copy { Way::LastGood } else { Way::Backup })
-        .offer_if(file.change == Some(Change::Cut) && may_keep_files(facts), Way::Keep)
-        .offer(Way::Retry);
+    let trouble = Diagnosis::new(DamagedPart::NetworkFile, cause)
+        .offer(if has_copy { RepairAction::LastGood } else { RepairAction::Backup })
+        .offer_if(file.change == Some(Change::Cut) && may_keep_files(facts), RepairAction::Keep)
+        .offer(RepairAction::Retry);
     Some(repair_or_ask(is_damaged && has_copy, Repair::NetworkFile, trouble))
 }
 
@@ -164,11 +165,11 @@ fn judge_key(facts: &Facts) -> Option<Next> {
         KeyFile::Holds(_) | KeyFile::Exposes(_) => return None,
     };
 
-    let trouble = Trouble::new(Damage::Key, cause)
-        .offer_if(origin.is_some(), Way::LastGood)
-        .offer(Way::Backup)
-        .offer(Way::Retry)
-        .offer_if(may_be_alone(facts), Way::NewNetwork);
+    let trouble = Diagnosis::new(DamagedPart::Key, cause)
+        .offer_if(origin.is_some(), RepairAction::LastGood)
+        .offer(RepairAction::Backup)
+        .offer(RepairAction::Retry)
+        .offer_if(may_be_alone(facts), RepairAction::NewNetwork);
     if cause == Cause::KeyExposed {
         return Some(Next::Repair(Repair::KeyPermissions, trouble));
     }
@@ -239,11 +240,11 @@ fn give_up_database(facts: &Facts, cause: Cause) -> Next {
     repair_or_ask(facts.role.may_fetch_by_itself(), Repair::Database, trouble)
 }
 
-fn database_trouble(facts: &Facts, cause: Cause) -> Trouble {
-    Trouble::new(Damage::Database, cause)
-        .offer(Way::FetchChain)
-        .offer(Way::Retry)
-        .offer_if(may_be_alone(facts), Way::NewNetwork)
+fn database_trouble(facts: &Facts, cause: Cause) -> Diagnosis {
+    Diagnosis::new(DamagedPart::Database, cause)
+        .offer(RepairAction::FetchChain)
+        .offer(RepairAction::Retry)
+        .offer_if(may_be_alone(facts), RepairAction::NewNetwork)
 }
 
 /// A board whose key signs elsewhere stays off the network, also after a power cut. Otherwise the
@@ -252,8 +253,10 @@ fn judge_twin(facts: &Facts) -> Option<Next> {
     facts.sign_state.has_twin().then(|| Next::Ask(twin_trouble()))
 }
 
-fn twin_trouble() -> Trouble {
-    Trouble::new(Damage::Twin, Cause::KeyElsewhere).offer(Way::SignAgain).offer(Way::NewKey)
+fn twin_trouble() -> Diagnosis {
+    Diagnosis::new(DamagedPart::Twin, Cause::KeyElsewhere)
+        .offer(RepairAction::SignAgain)
+        .offer(RepairAction::NewKey)
 }
 
 /// A key that has lost its sign state waits for the other members. Its database cannot tell it what
@@ -270,7 +273,9 @@ fn judge_sign_state(facts: &Facts) -> Option<Next> {
     };
 
     if !is_alone {
-        let trouble = Trouble::new(Damage::SignState, cause).offer(Way::Listen).offer(Way::Retry);
+        let trouble = Diagnosis::new(DamagedPart::SignState, cause)
+            .offer(RepairAction::Listen)
+            .offer(RepairAction::Retry);
         return Some(Next::Repair(Repair::SignState, trouble));
     }
     let Some(check) = facts.database.check else { return Some(Next::CheckDatabase) };
@@ -281,9 +286,13 @@ fn judge_sign_state(facts: &Facts) -> Option<Next> {
     let place = if facts.sign_state == SignState::Missing {
         0
     } else {
-        trouble.ways.iter().position(|way| *way == Way::NewNetwork).unwrap_or(trouble.ways.len())
+        trouble
+            .ways
+            .iter()
+            .position(|way| *way == RepairAction::NewNetwork)
+            .unwrap_or(trouble.ways.len())
     };
-    trouble.ways.insert(place, Way::Listen);
+    trouble.ways.insert(place, RepairAction::Listen);
     Some(Next::Ask(trouble))
 }
 
@@ -295,12 +304,12 @@ fn is_waiting_with_own_chain(facts: &Facts) -> bool {
 }
 
 /// Without any seal, the key would sign its first seal again.
-fn lone_trouble(facts: &Facts, cause: Cause, has_seals: bool) -> Trouble {
-    let damage = if has_seals { Damage::SignState } else { Damage::Database };
-    Trouble::new(damage, cause)
-        .offer(Way::Retry)
-        .offer_if(has_seals, Way::SignAlone)
-        .offer_if(!has_seals || may_be_alone(facts), Way::NewNetwork)
+fn lone_trouble(facts: &Facts, cause: Cause, has_seals: bool) -> Diagnosis {
+    let damage = if has_seals { DamagedPart::SignState } else { DamagedPart::Database };
+    Diagnosis::new(damage, cause)
+        .offer(RepairAction::Retry)
+        .offer_if(has_seals, RepairAction::SignAlone)
+        .offer_if(!has_seals || may_be_alone(facts), RepairAction::NewNetwork)
 }
 
 /// Whether this board has founded its network alone, or was its only member. The owner may know
@@ -344,12 +353,12 @@ fn judge_exit(facts: &Facts, cause: Cause, exit: Exit) -> Next {
     }
 }
 
-fn unknown_trouble(facts: &Facts, cause: Cause) -> Trouble {
-    Trouble::new(Damage::Unknown, cause)
-        .offer(Way::Retry)
-        .offer_if(can_make_backup(facts), Way::Download)
+fn unknown_trouble(facts: &Facts, cause: Cause) -> Diagnosis {
+    Diagnosis::new(DamagedPart::Unknown, cause)
+        .offer(RepairAction::Retry)
+        .offer_if(can_make_backup(facts), RepairAction::Download)
 }
 
-fn repair_or_ask(needs_no_owner: bool, repair: Repair, trouble: Trouble) -> Next {
+fn repair_or_ask(needs_no_owner: bool, repair: Repair, trouble: Diagnosis) -> Next {
     if needs_no_owner { Next::Repair(repair, trouble) } else { Next::Ask(trouble) }
 }

@@ -1,8 +1,8 @@
 //! Serves the page of a node that cannot start, and tries again each minute.
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::text::output::print_stderr;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::text::output::print_stderr;
 use hypernode_node::driver::AfterStop;
 use hypernode_node::host::clock::SystemClock;
 use hypernode_node::host::process::{Control, ControlSignals};
@@ -13,7 +13,7 @@ use smol::future::FutureExt;
 
 use super::board::Board;
 use super::routes::{POLL_INTERVAL, RescueRoutes};
-use super::trouble::Trouble;
+use super::trouble::Diagnosis;
 use crate::setup::port_url;
 use crate::setup::server::Server;
 
@@ -21,7 +21,7 @@ use crate::setup::server::Server;
 const RETRY_MS: u64 = 60_000;
 
 /// Returns the trouble's failure if the node has no page.
-pub(super) fn serve(board: &Board<'_>, trouble: Trouble) -> Result<AfterStop, Failure> {
+pub(super) fn serve(board: &Board<'_>, trouble: Diagnosis) -> Result<AfterStop, CommandError> {
     let routes = RescueRoutes::new(board, trouble);
     let failure = routes.failure();
     let Ok(Some(port)) = board.layers().http() else {

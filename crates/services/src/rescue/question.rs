@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::trouble::{self, Damage, Way};
+use super::trouble::{self, DamagedPart, RepairAction};
 
 /// A trouble on which the owner has to decide.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Question {
-    pub trouble: trouble::Trouble,
+    pub trouble: trouble::Diagnosis,
     /// The error as the log has it.
     pub details: String,
 }
@@ -17,12 +17,12 @@ pub(super) struct Question {
 #[derive(Serialize)]
 pub struct RescueDocument {
     /// Null without a token that may write, or if the command finds nothing to repair.
-    pub trouble: Option<Trouble>,
+    pub trouble: Option<DiagnosisView>,
 }
 
 #[derive(Serialize)]
-pub struct Trouble {
-    damage: Damage,
+pub struct DiagnosisView {
+    damage: DamagedPart,
     pub text: &'static str,
     pub details: String,
     pub ways: Vec<Offer>,
@@ -31,21 +31,21 @@ pub struct Trouble {
 /// One button.
 #[derive(Serialize)]
 pub struct Offer {
-    pub way: Way,
+    pub way: RepairAction,
     pub title: &'static str,
     pub text: &'static str,
 }
 
 impl Offer {
-    fn new(way: Way) -> Offer {
+    fn new(way: RepairAction) -> Offer {
         let (title, text) = way.describe();
         Offer { way, title, text }
     }
 }
 
 impl Question {
-    pub(super) fn to_document(&self) -> Trouble {
-        Trouble {
+    pub(super) fn to_document(&self) -> DiagnosisView {
+        DiagnosisView {
             damage: self.trouble.damage(),
             text: self.trouble.describe(),
             details: self.details.clone(),

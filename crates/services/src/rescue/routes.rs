@@ -7,8 +7,8 @@ use std::time::Duration;
 use hyper::body::Incoming;
 use hyper::http::request::Parts;
 use hyper::{Method, StatusCode};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
 use hypernode_http::server::FullResponse;
 use hypernode_node::disk::backup_file::Backup;
 use hypernode_node::disk::file_io::DiskState;
@@ -22,7 +22,7 @@ use super::board::Board;
 use super::next::Next;
 use super::question::{Question, RescueDocument};
 use super::steps::steps_of_way;
-use super::trouble::{Damage, Trouble, Way};
+use super::trouble::{DamagedPart, Diagnosis, RepairAction};
 use super::{backup, new_key};
 use crate::setup::restore::refuse;
 use crate::setup::server::{Routes, Server, json};
@@ -45,16 +45,16 @@ pub(super) struct RescueRoutes<'a> {
 
 /// What the page shows.
 struct Shown {
-    trouble: Trouble,
+    trouble: Diagnosis,
     /// The error for the page's details.
-    failure: Failure,
+    failure: CommandError,
 }
 
 /// The body of `POST /rescue`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct RescueOrder {
-    way: Way,
+struct RescueRequest {
+    way: RepairAction,
     /// The text of a backup file.
     #[serde(default)]
     file: String,
@@ -79,9 +79,9 @@ impl Routes for RescueRoutes<'_> {
         match (head.uri.path(), &head.method) {
             ("/rescue", &Method::GET | &Method::HEAD) => Ok(self.state(server.is_owner(head)?)),
             ("/rescue", &Method::POST) => {
-                let order: RescueOrder = server.read_order(head, body).await?;
+                let order: RescueRequest = server.read_order(head, body).await?;
                 // As on the node, a token alone can neither take the key nor give it up.
-                if order.way == Way::Download
+                if order.way == RepairAction::Download
                     || (order.way.is_irreversible() && server.requires_password()?)
                 {
                     server.check_password(&order.password).await?;
@@ -98,7 +98,7 @@ impl Routes for RescueRoutes<'_> {
 }
 
 impl<'a> RescueRoutes<'a> {
-    pub(super) fn new(board: &'a Board<'a>, trouble: Trouble) -> Self {
+    pub(super) fn new(board: &'a Board<'a>, trouble: Diagnosis) -> Self {
         board.begin_asking(&trouble);
         let failure = board.explain(&trouble);
         RescueRoutes {
@@ -117,11 +117,11 @@ impl<'a> RescueRoutes<'a> {
         self.is_done.get()
     }
 
-    pub(super) fn failure(&self) -> Failure {
+    pub(super) fn failure(&self) -> CommandError {
         self.shown.borrow().failure.clone()
     }
 
-    fn trouble(&self) -> Trouble {
+    fn trouble(&self) -> Diagnosis {
         self.shown.borrow().trouble.clone()
     }
 
@@ -131,7 +131,7 @@ impl<'a> RescueRoutes<'a> {
         let trouble = self.trouble();
         let was_visited = self.was_visited.take();
         self.board.forget_repairs();
-        if trouble.part != Damage::Unknown {
+        if trouble.part != DamagedPart::Unknown {
             self.decide_again();
             return;
         }
@@ -173,8 +173,8 @@ impl<'a> RescueRoutes<'a> {
         json("hypernode.rescue/1", &RescueDocument { trouble })
     }
 
-    async fn carry_out(&self, order: RescueOrder) -> Result<FullResponse, ApiError> {
-        let RescueOrder { way, file, password, preview } = order;
+    async fn carry_out(&self, order: RescueRequest) -> Result<FullResponse, ApiError> {
+        let RescueRequest { way, file, password, preview } = order;
         let _turn = self.repairing.lock().await;
         let trouble = self.trouble();
         if self.is_done() || !trouble.ways.contains(&way) {
@@ -182,13 +182,13 @@ impl<'a> RescueRoutes<'a> {
             return Err(ApiError::conflict("not_offered", message, "reload the page"));
         }
 
-        if preview && way != Way::Backup {
+        if preview && way != RepairAction::Backup {
             return Err(ApiError::bad_request("bad_body", "only a backup has a preview"));
         }
 
         let repaired = match way {
-            Way::Download => return self.download(password).await,
-            Way::Backup => {
+            RepairAction::Download => return self.download(password).await,
+            RepairAction::Backup => {
                 let decrypt = move || Backup::decrypt(&file, &password);
                 let opened = run_in_turn(&self.cipher_turn, decrypt).await.map_err(refuse)?;
                 let summary = backup::check_origin(self.board, trouble.part, &opened)?;
@@ -199,7 +199,7 @@ impl<'a> RescueRoutes<'a> {
                     .map_err(|failure| self.on_failure(failure))
             }
             // If the disk is the cause of a failure, the page says so from now on.
-            Way::NewNetwork | Way::NewKey => {
+            RepairAction::NewNetwork | RepairAction::NewKey => {
                 new_key::plan(self.board, way).await.inspect_err(|_| self.decide_again())
             }
             _ => self
@@ -215,7 +215,7 @@ impl<'a> RescueRoutes<'a> {
 
     /// Lets the page offer the backup after a repair has failed. A file that is in use is no fault
     /// of the disk.
-    fn on_failure(&self, failure: Failure) -> ApiError {
+    fn on_failure(&self, failure: CommandError) -> ApiError {
         if failure.exit() != Exit::Later {
             self.board.note_failed_repair(failure.clone());
             self.decide_again();

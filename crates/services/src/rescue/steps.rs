@@ -5,7 +5,7 @@
 
 use hypernode_node::disk::repair_note::Repair;
 
-use super::trouble::{Damage, Trouble, Way};
+use super::trouble::{DamagedPart, Diagnosis, RepairAction};
 
 /// One change on the disk, which is made whole or not at all.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,22 +60,28 @@ pub(super) fn steps_of_repair(repair: Repair) -> Vec<Step> {
 
 /// What a button does. Those that take more from the owner have no steps here: `backup` and
 /// `new_key` do them.
-pub(super) fn steps_of_way(way: Way, trouble: &Trouble) -> &'static [Step] {
+pub(super) fn steps_of_way(way: RepairAction, trouble: &Diagnosis) -> &'static [Step] {
     match way {
-        Way::LastGood if trouble.part == Damage::Key => &[Step::RestoreKey],
-        Way::LastGood if trouble.part == Damage::NetworkFile => &[Step::RestoreNetworkFile],
-        Way::LastGood => &[Step::RevertConfiguration],
-        Way::Keep => &[Step::KeepConfiguration],
-        Way::FetchChain => &[Step::SetChainAside { is_automatic: false }],
-        Way::Listen => {
+        RepairAction::LastGood if trouble.part == DamagedPart::Key => &[Step::RestoreKey],
+        RepairAction::LastGood if trouble.part == DamagedPart::NetworkFile => {
+            &[Step::RestoreNetworkFile]
+        }
+        RepairAction::LastGood => &[Step::RevertConfiguration],
+        RepairAction::Keep => &[Step::KeepConfiguration],
+        RepairAction::FetchChain => &[Step::SetChainAside { is_automatic: false }],
+        RepairAction::Listen => {
             &[Step::BeginWait { is_chosen: true }, Step::MarkIncomplete, Step::AllowWait]
         }
-        Way::SignAgain => &[Step::BeginWait { is_chosen: true }, Step::MarkIncomplete],
+        RepairAction::SignAgain => &[Step::BeginWait { is_chosen: true }, Step::MarkIncomplete],
         // Until the votes are forgotten, a start that was cut short leads to this question again.
-        Way::SignAlone => {
+        RepairAction::SignAlone => {
             &[Step::PutSignStateAside, Step::EndWait, Step::BeginSignState, Step::ForgetVotes]
         }
-        Way::Retry if trouble.damage() == Damage::Database => &[Step::SkipCheck],
-        Way::Retry | Way::Backup | Way::Download | Way::NewNetwork | Way::NewKey => &[],
+        RepairAction::Retry if trouble.damage() == DamagedPart::Database => &[Step::SkipCheck],
+        RepairAction::Retry
+        | RepairAction::Backup
+        | RepairAction::Download
+        | RepairAction::NewNetwork
+        | RepairAction::NewKey => &[],
     }
 }

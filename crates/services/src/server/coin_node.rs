@@ -4,8 +4,8 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
 use hypernode_core::types::pow::Coin;
 use serde::Deserialize;
 
@@ -37,11 +37,15 @@ pub struct FoundNode {
 impl CoinNode {
     /// Asks the node as its own user, as the follower will. With a join line, it also fails if the
     /// ledger on this machine was written for another network.
-    pub fn find(&self, coin: &Coin, join_line: Option<&str>) -> Result<FoundNode, Failure> {
+    pub fn find(&self, coin: &Coin, join_line: Option<&str>) -> Result<FoundNode, CommandError> {
         systemctl::require_plain_word(&self.user)?;
         if !Path::new(TOOL[0]).exists() {
-            return Err(Failure::new(Exit::Missing, "no_python", "the wallet tool needs Python")
-                .action("run `sudo apt install python3`"));
+            return Err(CommandError::new(
+                Exit::Missing,
+                "no_python",
+                "the wallet tool needs Python",
+            )
+            .action("run `sudo apt install python3`"));
         }
 
         let mut command = Command::new("runuser");
@@ -65,10 +69,10 @@ impl CoinNode {
         })
     }
 
-    fn failure(&self, why: &str) -> Failure {
+    fn failure(&self, why: &str) -> CommandError {
         let message =
             format!("the coin's chain cannot be followed as the user {}: {why}", self.user);
-        Failure::new(Exit::Unreachable, "coin_node", message)
+        CommandError::new(Exit::Unreachable, "coin_node", message)
             .action("nothing is changed; correct that, and run this again")
     }
 }

@@ -6,18 +6,18 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::file;
-use hypernode_base::input::join_target::line_failure;
-use hypernode_base::text::output::print_stderr;
-use hypernode_base::text::progress::Progress;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::file;
+use hypernode_cli_support::input::join_target::line_failure;
+use hypernode_cli_support::text::output::print_stderr;
+use hypernode_cli_support::text::progress::Progress;
 use hypernode_core::coin::registry::ledger::LedgerFollower;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::Coin;
+use hypernode_node::api_types::join_line::JoinLineDocument;
 use hypernode_node::disk::directory;
 use hypernode_node::disk::ledger::LedgerFile;
-use hypernode_node::documents::join_line::JoinLineDocument;
 use hypernode_node::host::clock::sleep;
 
 use super::coin_node::CoinNode;
@@ -35,9 +35,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const POLLS_WITHOUT_BLOCK_MAX: u32 = 1_200;
 
 /// Starts the service, and returns when the ledger has the block that is now the coin's newest.
-pub(super) fn start(network: &Network, coin_node: &CoinNode) -> Result<(), Failure> {
+pub(super) fn start(network: &Network, coin_node: &CoinNode) -> Result<(), CommandError> {
     let coin = Coin::of(network).ok_or_else(|| {
-        Failure::usage("this network names no relative of Bitcoin as its coin")
+        CommandError::usage("this network names no relative of Bitcoin as its coin")
             .action("give --ledger FILE in place of --coin-user")
     })?;
     let line = JoinLineDocument::new(network).map_err(line_failure)?.line;
@@ -47,7 +47,7 @@ pub(super) fn start(network: &Network, coin_node: &CoinNode) -> Result<(), Failu
             "the coin's node is at block {}, and the network begins with block {}",
             found.height, network.ledger.first_height
         );
-        return Err(Failure::new(Exit::Later, "coin_node", message).action(
+        return Err(CommandError::new(Exit::Later, "coin_node", message).action(
             "see that it runs the right chain, and run this again when it has that block",
         ));
     }
@@ -72,7 +72,7 @@ pub(super) fn start(network: &Network, coin_node: &CoinNode) -> Result<(), Failu
 
 /// The unit reaches only this machine, unless this drop-in names others. Returns whether systemd
 /// has to read it again.
-fn write_allowed_addresses(drop_in: &Path, addresses: &[IpAddr]) -> Result<bool, Failure> {
+fn write_allowed_addresses(drop_in: &Path, addresses: &[IpAddr]) -> Result<bool, CommandError> {
     if addresses.is_empty() {
         let was_there = file::exists(drop_in)?;
         file::remove(drop_in)?;
@@ -88,7 +88,7 @@ fn write_allowed_addresses(drop_in: &Path, addresses: &[IpAddr]) -> Result<bool,
 }
 
 /// The services of two users would take the ledger's directory from each other.
-fn disable_all_but(unit: &str) -> Result<(), Failure> {
+fn disable_all_but(unit: &str) -> Result<(), CommandError> {
     let entries = std::fs::read_dir(ENABLED_UNITS).into_iter().flatten().flatten();
     entries
         .filter_map(|entry| entry.file_name().into_string().ok())
@@ -96,7 +96,7 @@ fn disable_all_but(unit: &str) -> Result<(), Failure> {
         .try_for_each(|name| systemctl::run(&["disable", "--now", &name]))
 }
 
-fn wait_for_block(network: &Network, unit: &str, wanted: u64) -> Result<(), Failure> {
+fn wait_for_block(network: &Network, unit: &str, wanted: u64) -> Result<(), CommandError> {
     let mut file = LedgerFile::new(Path::new(LEDGER_FILE));
     let mut follower = LedgerFollower::new(Rc::new(network.clone()));
     let mut progress = Progress::new();
@@ -111,7 +111,7 @@ fn wait_for_block(network: &Network, unit: &str, wanted: u64) -> Result<(), Fail
         if systemctl::has_failed(unit) || idle_polls == POLLS_WITHOUT_BLOCK_MAX {
             let said = systemctl::last_logged(NAME);
             let message = format!("{unit} does not write the ledger: {said}");
-            return Err(Failure::new(Exit::Failed, "follower", message).action(format!(
+            return Err(CommandError::new(Exit::Failed, "follower", message).action(format!(
                 "`journalctl -t {NAME}` has more; correct that, and run this again"
             )));
         }

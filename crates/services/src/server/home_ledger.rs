@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::file;
-use hypernode_base::text::output::escape_path;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::file;
+use hypernode_cli_support::text::output::escape_path;
 use hypernode_node::disk::directory;
 
 use super::systemctl;
@@ -16,10 +16,12 @@ const HOMES: [&str; 2] = ["/home", "/root"];
 
 /// Shows the service the ledger's folder, under its real path and read-only. The file alone would
 /// not do, since SQLite keeps its newest rows in a second one. The rest of the home stays hidden.
-pub(super) fn show_to_service(ledger: &Path) -> Result<(), Failure> {
+pub(super) fn show_to_service(ledger: &Path) -> Result<(), CommandError> {
     let real = std::fs::canonicalize(ledger).map_err(|error| {
         let message = format!("no ledger is found at {}", escape_path(ledger));
-        Failure::new(Exit::Missing, "ledger", message).with_cause(&error).action("check --ledger")
+        CommandError::new(Exit::Missing, "ledger", message)
+            .with_cause(&error)
+            .action("check --ledger")
     })?;
 
     let mut folders = vec![directory::folder_of(ledger), directory::folder_of(&real)];

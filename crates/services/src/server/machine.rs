@@ -2,10 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::config;
-use hypernode_base::text::output::escape_path;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::config;
+use hypernode_cli_support::text::output::escape_path;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
@@ -33,7 +33,7 @@ impl Machine {
         network: &Network,
         ledger: &Path,
         saved_key: Option<PublicKey>,
-    ) -> Result<PublicKey, Failure> {
+    ) -> Result<PublicKey, CommandError> {
         if let Some(node) = &self.node {
             node.require_same(network, ledger)?;
         }
@@ -41,13 +41,13 @@ impl Machine {
         let key = match (self.key, saved_key) {
             (Some(own), Some(saved)) if own != saved => {
                 let message = format!("this machine has another key already, {own}");
-                return Err(Failure::new(Exit::Failed, "exists", message).action(format!(
+                return Err(CommandError::new(Exit::Failed, "exists", message).action(format!(
                     "see that this is the right machine. If nobody needs that key, move {KEY_FILE} away"
                 )));
             }
             (Some(key), _) => key,
             (None, _) if self.node.is_some() => {
-                return Err(Failure::new(
+                return Err(CommandError::new(
                     Exit::Missing,
                     "key_missing",
                     "this node has lost its key",
@@ -56,24 +56,30 @@ impl Machine {
             }
             (None, Some(key)) => key,
             (None, None) => {
-                return Err(Failure::new(Exit::Missing, "key_missing", "this machine has no key")
-                    .action(
-                        "to replace a server, add --key with the backup of its key. A server that \
+                return Err(CommandError::new(
+                    Exit::Missing,
+                    "key_missing",
+                    "this machine has no key",
+                )
+                .action(
+                    "to replace a server, add --key with the backup of its key. A server that \
                          is no founder gets a new one from `sudo -u hypernode hypernode key new`",
-                    ));
+                ));
             }
         };
 
         if network.restart_keys().contains(&key) {
-            return Err(Failure::usage("this is a restart key, which must not be on a server")
-                .action("take the server's own key"));
+            return Err(CommandError::usage(
+                "this is a restart key, which must not be on a server",
+            )
+            .action("take the server's own key"));
         }
         Ok(key)
     }
 }
 
 impl ExistingNode {
-    fn require_same(&self, network: &Network, ledger: &Path) -> Result<(), Failure> {
+    fn require_same(&self, network: &Network, ledger: &Path) -> Result<(), CommandError> {
         if self.network_id != network.id() {
             let message = format!(
                 "this machine's node is of the network {} with the id {}, and the line has the id {}",
@@ -81,7 +87,7 @@ impl ExistingNode {
                 self.network_id.short(),
                 network.id().short()
             );
-            return Err(Failure::new(Exit::Failed, "exists", message).action(
+            return Err(CommandError::new(Exit::Failed, "exists", message).action(
                 "if you have edited the network file, give all servers the new line that \
                  `sudo hypernode network line` prints. Otherwise see that this is the right machine",
             ));
@@ -90,7 +96,7 @@ impl ExistingNode {
         if self.ledger.as_deref() != Some(ledger) {
             let ledger = escape_path(ledger);
             let message = format!("this machine's node does not read the ledger {ledger}");
-            return Err(Failure::new(Exit::Configuration, "ledger", message).action(format!(
+            return Err(CommandError::new(Exit::Configuration, "ledger", message).action(format!(
                 "correct the option, or set ledger = \"{ledger}\" in {}",
                 config::FILE
             )));

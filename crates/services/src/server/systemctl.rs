@@ -2,17 +2,18 @@
 
 use std::process::{Command, Stdio};
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
 
-pub(super) fn run(arguments: &[&str]) -> Result<(), Failure> {
+pub(super) fn run(arguments: &[&str]) -> Result<(), CommandError> {
     let why = match Command::new("systemctl").arg("--quiet").args(arguments).output() {
         Ok(done) if done.status.success() => return Ok(()),
         Ok(done) => String::from_utf8_lossy(&done.stderr).trim().to_owned(),
         Err(error) => error.to_string(),
     };
     let message = format!("`systemctl {}` has failed: {why}", arguments.join(" "));
-    Err(Failure::new(Exit::Failed, "service", message).action("correct that, and run this again"))
+    Err(CommandError::new(Exit::Failed, "service", message)
+        .action("correct that, and run this again"))
 }
 
 pub(super) fn is_active(unit: &str) -> bool {
@@ -34,12 +35,12 @@ pub(super) fn last_logged(identifier: &str) -> String {
 }
 
 /// Fails unless systemd reads this text back as one word, in a unit and in a file of variables.
-pub(super) fn require_plain_word(text: &str) -> Result<(), Failure> {
+pub(super) fn require_plain_word(text: &str) -> Result<(), CommandError> {
     if !text.is_empty()
         && text.chars().all(|letter| letter.is_alphanumeric() || "/._-:[],".contains(letter))
     {
         return Ok(());
     }
-    Err(Failure::usage(format!("a service cannot take {text:?}"))
+    Err(CommandError::usage(format!("a service cannot take {text:?}"))
         .action("choose a name without spaces, quotes and other special characters"))
 }

@@ -15,12 +15,12 @@ use hypernode_node::settings::SettingKey;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::first_boot::wish::Wish;
+use crate::first_boot::setup_request::SetupRequest;
 
 /// The body of `POST /setup/restore`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct RestoreOrder {
+pub(crate) struct RestoreRequest {
     file: String,
     pub password: String,
     /// `same_key`, `cold_key` or `new_network`. Without it, the file is only described.
@@ -87,27 +87,31 @@ impl fmt::Display for BackupSummary {
     }
 }
 
-impl RestoreOrder {
+impl RestoreRequest {
     /// What the page shows of the file, and the wish if a way is chosen. This takes seconds.
-    pub(crate) fn open(self) -> Result<(BackupSummary, Option<Wish>), ApiError> {
+    pub(crate) fn open(self) -> Result<(BackupSummary, Option<SetupRequest>), ApiError> {
         let backup = Backup::decrypt(&self.file, &self.password).map_err(refuse)?;
         let network = Network::parse(&backup.network).map_err(|_| refuse(BackupError::Newer))?;
 
         let summary = BackupSummary::new(&backup, &network);
 
-        let mut wish = Wish { backup: Some(backup.to_json()), peer: self.peer, ..Wish::default() };
+        let mut setup_request = SetupRequest {
+            backup: Some(backup.to_json()),
+            peer: self.peer,
+            ..SetupRequest::default()
+        };
         match (self.way.as_deref(), &backup.cold_key) {
             (None, _) => return Ok((summary, None)),
             (Some("same_key"), _) => {}
             (Some("cold_key"), Some(locked)) => {
                 let seed = locked.unlock(&self.password).map_err(refuse)?;
-                wish.cold_key = Some(cold_key_file::text(seed, &network, &backup.peers));
+                setup_request.cold_key = Some(cold_key_file::text(seed, &network, &backup.peers));
             }
             (Some("new_network"), _) if !summary.is_public => {
-                wish.local_clock =
+                setup_request.local_clock =
                     self.local_clock || network.constants.clock == ClockSource::Local;
-                wish.network = Some(network.name);
-                wish.name = backup.name;
+                setup_request.network = Some(network.name);
+                setup_request.name = backup.name;
             }
             _ => {
                 return Err(ApiError::bad_request(
@@ -116,7 +120,7 @@ impl RestoreOrder {
                 ));
             }
         }
-        Ok((summary, Some(wish)))
+        Ok((summary, Some(setup_request)))
     }
 }
 

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use hyper::body::Incoming;
 use hyper::http::request::Parts;
 use hyper::{Method, StatusCode};
-use hypernode_base::input::host_name;
-use hypernode_base::input::join_target::JoinTarget;
-use hypernode_base::text::network_summary::NetworkSummary;
+use hypernode_cli_support::input::host_name;
+use hypernode_cli_support::input::join_target::JoinTarget;
+use hypernode_cli_support::text::network_summary::NetworkSummary;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::name::Name;
 use hypernode_http::server::FullResponse;
@@ -19,16 +19,16 @@ use serde::Serialize;
 use smol::lock::Mutex;
 
 use super::SetupPage;
-use super::restore::RestoreOrder;
+use super::restore::RestoreRequest;
 use super::server::{Routes, Server, json};
-use crate::first_boot::wish::Wish;
-use crate::first_boot::wish_files::{Progress, WishFiles};
+use crate::first_boot::setup_files::{Progress, SetupFiles};
+use crate::first_boot::setup_request::SetupRequest;
 
 /// The routes below `/setup`.
 pub(super) struct SetupRoutes<'a> {
     page: &'a SetupPage,
     clock: SystemClock,
-    wish_files: WishFiles,
+    setup_files: SetupFiles,
     /// Held while a backup file is decrypted.
     decrypting: Arc<Mutex<()>>,
 }
@@ -71,14 +71,15 @@ impl Routes for SetupRoutes<'_> {
             }
             ("/setup/preview", &Method::POST) => preview(&server.read_order(head, body).await?),
             ("/setup/restore", &Method::POST) => {
-                let order: RestoreOrder = server.read_order(head, body).await?;
+                let order: RestoreRequest = server.read_order(head, body).await?;
                 let password = order.password.clone();
-                let (summary, wish) = run_in_turn(&self.decrypting, move || order.open()).await?;
-                let Some(mut wish) = wish else {
+                let (summary, setup_request) =
+                    run_in_turn(&self.decrypting, move || order.open()).await?;
+                let Some(mut setup_request) = setup_request else {
                     return Ok(json("hypernode.setup_backup/1", &summary));
                 };
-                wish.has_other_password = server.check_password(&password).await.is_err();
-                self.leave(wish)?;
+                setup_request.has_other_password = server.check_password(&password).await.is_err();
+                self.leave(setup_request)?;
                 Ok(self.state(true))
             }
             _ => {
@@ -92,25 +93,26 @@ impl Routes for SetupRoutes<'_> {
 
 impl<'a> SetupRoutes<'a> {
     pub(super) fn new(page: &'a SetupPage) -> Self {
-        let wish_files = WishFiles::in_dir(&page.data_dir);
-        SetupRoutes { page, clock: SystemClock::start(), wish_files, decrypting: Arc::default() }
+        let setup_files = SetupFiles::in_dir(&page.data_dir);
+        SetupRoutes { page, clock: SystemClock::start(), setup_files, decrypting: Arc::default() }
     }
 
     fn state(&self, is_owner: bool) -> FullResponse {
         let document = SetupDocument {
             host: host_name::from_hostname("").ok(),
             now: self.clock.now().wall,
-            progress: is_owner.then(|| self.wish_files.progress()),
+            progress: is_owner.then(|| self.setup_files.progress()),
             publishers: is_owner.then(Publishers::of_this_machine),
         };
         json("hypernode.setup/1", &document)
     }
 
-    fn leave(&self, mut wish: Wish) -> Result<(), ApiError> {
-        wish.local_clock |= self.page.is_clock_local && wish.network.is_some();
-        let wish =
-            wish.validated().map_err(|error| ApiError::bad_request(error.code(), error.why))?;
-        let left = self.wish_files.leave(&wish);
+    fn leave(&self, mut setup_request: SetupRequest) -> Result<(), ApiError> {
+        setup_request.local_clock |= self.page.is_clock_local && setup_request.network.is_some();
+        let setup_request = setup_request
+            .validated()
+            .map_err(|error| ApiError::bad_request(error.code(), error.why))?;
+        let left = self.setup_files.leave(&setup_request);
         left.map_err(|failure| {
             ApiError::storage_failed(failure.message(), failure.advice().unwrap_or_default())
         })
@@ -118,8 +120,8 @@ impl<'a> SetupRoutes<'a> {
 }
 
 /// Describes the network that a wish would join, and changes nothing.
-fn preview(wish: &Wish) -> Result<FullResponse, ApiError> {
-    let public = match JoinTarget::parse(wish.join.as_deref().unwrap_or_default()) {
+fn preview(setup_request: &SetupRequest) -> Result<FullResponse, ApiError> {
+    let public = match JoinTarget::parse(setup_request.join.as_deref().unwrap_or_default()) {
         Ok(JoinTarget::Public(network)) => Some(NetworkSummary::new(&network)),
         Ok(JoinTarget::Invited(_)) => None,
         Err(failure) => {

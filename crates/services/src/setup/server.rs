@@ -11,13 +11,13 @@ use async_net::{TcpListener, TcpStream};
 use hyper::body::Incoming;
 use hyper::http::request::Parts;
 use hyper::{Method, Request, StatusCode};
-use hypernode_base::text::output::print_stderr;
+use hypernode_cli_support::text::output::print_stderr;
 use hypernode_http::server::{self, Connections, FullResponse};
 use hypernode_http::{RequestSender, timeout};
 use hypernode_node::disk::tokens::TokenFile;
 use hypernode_node::host::clock::SystemClock;
 use hypernode_node::http::api::{self, ApiError, body, exchange};
-use hypernode_node::http::login::{self, Login, PasswordOrder, Visitor};
+use hypernode_node::http::login::{self, Login, PasswordRequest, Visitor};
 use hypernode_node::http::page::{PUBLIC_LIST_PATH, PageFiles};
 use hypernode_node::settings::value::HttpPortConfig;
 use serde::Serialize;
@@ -25,7 +25,7 @@ use serde::de::DeserializeOwned;
 use smol::future::FutureExt;
 use smol::{LocalExecutor, Timer};
 
-use crate::first_boot::wish::WISH_BYTES_MAX;
+use crate::first_boot::setup_request::WISH_BYTES_MAX;
 
 /// A few browsers need no more, and each connection may hold a head and a body.
 const CONNECTIONS_MAX: usize = 32;
@@ -165,7 +165,7 @@ impl<'a, R: Routes> Server<'a, R> {
                 Ok(json("hypernode.login/1", &self.login.state(visitor, self.clock.now().mono)?))
             }
             (path @ ("/login" | "/claim"), true) => {
-                let PasswordOrder { password } = read_json(&head, body, BODY_BYTES_MAX).await?;
+                let PasswordRequest { password } = read_json(&head, body, BODY_BYTES_MAX).await?;
                 let session = if path == "/claim" {
                     let session = self.login.claim(visitor, &password).await?;
                     print_stderr(format_args!("{} has set the password", client.to_canonical()));

@@ -2,16 +2,15 @@
 
 use std::path::Path;
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::text::output::print_stderr;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::text::output::print_stderr;
 use hypernode_core::types::clock::{DAY_MS, Timestamp};
 use hypernode_node::host::clock::milliseconds;
 use hypernode_units::date;
 use hypernode_units::duration::words;
 
-use super::bridge::Whereabouts;
-use super::dead_end::DeadEnd;
+use super::bridge::PackageLocation;
 use super::memory::{self, Memory};
 use super::next::{Candidate, Facts, Next, next_step};
 use super::node_link::{self, Findings};
@@ -19,6 +18,7 @@ use super::postpone::{Board, reason_to_postpone};
 use super::release::Release;
 use super::settings::{self, Settings};
 use super::source::Source;
+use super::stuck::StuckUpdateError;
 use super::trial::HEALTH_CHECKS_MAX;
 use super::version::Version;
 use super::{VerifiedRelease, bridge, description, ending, guards, install, status};
@@ -31,7 +31,7 @@ struct Run<'a> {
     config: Option<&'a Path>,
     source: Option<Source>,
     is_unattended: bool,
-    dead_end: Option<DeadEnd>,
+    dead_end: Option<StuckUpdateError>,
     expires_at: Option<Timestamp>,
 }
 
@@ -49,7 +49,7 @@ pub fn run(
     config: Option<&Path>,
     source: Option<Source>,
     is_unattended: bool,
-) -> Result<String, Failure> {
+) -> Result<String, CommandError> {
     let _lock = memory::lock()?;
     if config.is_none() {
         bridge::keep_settings_whole()?;
@@ -61,13 +61,13 @@ pub fn run(
     result
 }
 
-pub fn set_paused(paused: bool) -> Result<(), Failure> {
+pub fn set_paused(paused: bool) -> Result<(), CommandError> {
     let _lock = memory::lock()?;
     Memory { paused, ..Memory::read()? }.write()
 }
 
 impl Run<'_> {
-    fn update(&mut self) -> Result<String, Failure> {
+    fn update(&mut self) -> Result<String, CommandError> {
         let mut memory = read_or_recover_memory()?;
         if memory.trial.is_none() {
             install::clean_up();
@@ -84,7 +84,7 @@ impl Run<'_> {
     }
 
     /// Returns the result in words if no trial has begun.
-    fn run_until_trial(&mut self, memory: &mut Memory) -> Result<Option<String>, Failure> {
+    fn run_until_trial(&mut self, memory: &mut Memory) -> Result<Option<String>, CommandError> {
         let choice = node_link::owners_choice(memory);
         if choice.is_switched_off() != memory.switched_off {
             memory.switched_off = choice.is_switched_off();
@@ -103,7 +103,11 @@ impl Run<'_> {
         Ok(Some("the publishers have moved often; run this command again to go on".to_owned()))
     }
 
-    fn step(&mut self, memory: &mut Memory, allowed: Option<Version>) -> Result<Progress, Failure> {
+    fn step(
+        &mut self,
+        memory: &mut Memory,
+        allowed: Option<Version>,
+    ) -> Result<Progress, CommandError> {
         let settings = Settings::read(self.config)?;
         let trust = if self.config.is_none() { bridge::read_trust() } else { None };
         let machine = status::describe_machine(&settings, memory);
@@ -163,8 +167,10 @@ impl Run<'_> {
         }
         match bridge::find_package(candidate.release.version, candidate.package) {
             // The timer has no network, and `update download` has put it beside the release.
-            Whereabouts::OldAddress(_) if self.source.is_some() => found.source.clone(),
-            place @ (Whereabouts::OldAddress(_) | Whereabouts::Kept(_)) => place.into_source(),
+            PackageLocation::OldAddress(_) if self.source.is_some() => found.source.clone(),
+            place @ (PackageLocation::OldAddress(_) | PackageLocation::Kept(_)) => {
+                place.into_source()
+            }
         }
     }
 
@@ -175,7 +181,7 @@ impl Run<'_> {
         board: &Board<'_>,
         memory: &mut Memory,
         allowed: Option<Version>,
-    ) -> Result<Option<String>, Failure> {
+    ) -> Result<Option<String>, CommandError> {
         if !self.is_unattended {
             return Ok(None);
         }
@@ -185,7 +191,7 @@ impl Run<'_> {
             && waiting.version == Some(release.version)
         {
             waiting.pause -= 1;
-            let failure = Failure::new(Exit::Later, "update_refused", waiting.why.clone());
+            let failure = CommandError::new(Exit::Later, "update_refused", waiting.why.clone());
             memory.write()?;
             return Err(failure);
         }
@@ -203,14 +209,14 @@ impl Run<'_> {
         source: &Source,
         board: &Board<'_>,
         memory: &mut Memory,
-    ) -> Result<(), Failure> {
-        if let Some(why) = guards::find_obstacle() {
+    ) -> Result<(), CommandError> {
+        if let Some(why) = guards::find_refusal() {
             if let Some(waiting) = &mut memory.waiting {
                 waiting.set_reason(&why);
             }
             memory.write()?;
             let message = not_now(candidate.release, &why);
-            return Err(Failure::new(Exit::Later, "update_blocked", message));
+            return Err(CommandError::new(Exit::Later, "update_blocked", message));
         }
 
         if !self.is_unattended {
@@ -238,7 +244,7 @@ impl Run<'_> {
     }
 
     /// Leaves the result for the page and the phone.
-    fn publish(mut self, result: &Result<String, Failure>) {
+    fn publish(mut self, result: &Result<String, CommandError>) {
         let settings = Settings::read(self.config).ok();
         let silence = match result {
             // The timer reads only what was fetched before, and that directory means nothing to the owner.
@@ -249,7 +255,7 @@ impl Run<'_> {
         };
         if silence.is_some() && self.dead_end.is_none() {
             let refusal = settings.as_ref().and_then(description::last_refusal);
-            self.dead_end = refusal.map(DeadEnd::Refused);
+            self.dead_end = refusal.map(StuckUpdateError::Refused);
         }
 
         let problem = match (&self.dead_end, result) {
@@ -270,7 +276,7 @@ impl Run<'_> {
     }
 }
 
-fn read_or_recover_memory() -> Result<Memory, Failure> {
+fn read_or_recover_memory() -> Result<Memory, CommandError> {
     match Memory::read() {
         Err(failure) if failure.exit() == Exit::Damaged => {
             print_stderr(failure.line());

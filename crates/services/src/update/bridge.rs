@@ -9,10 +9,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::{file, stored_toml};
-use hypernode_base::text::output::print_stderr;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::{file, stored_toml};
+use hypernode_cli_support::text::output::print_stderr;
 use hypernode_node::disk::publishers::{FILE_BYTES_MAX, PACKAGED_FILE};
 
 use super::description::Description;
@@ -30,14 +30,14 @@ use super::version::Version;
 const KEPT_BRIDGES_MAX: usize = 8;
 
 /// Where the package of a kept bridge can be had.
-pub(super) enum Whereabouts {
+pub(super) enum PackageLocation {
     Kept(Source),
     OldAddress(Source),
 }
 
-impl Whereabouts {
+impl PackageLocation {
     pub(super) fn into_source(self) -> Source {
-        let (Whereabouts::Kept(source) | Whereabouts::OldAddress(source)) = self;
+        let (PackageLocation::Kept(source) | PackageLocation::OldAddress(source)) = self;
         source
     }
 }
@@ -56,10 +56,10 @@ pub(super) fn read_trust() -> Option<Trust> {
 }
 
 /// Puts the new publishers into the settings, and says so.
-pub(super) fn follow(moved: &Move, memory: &mut Memory) -> Result<String, Failure> {
+pub(super) fn follow(moved: &Move, memory: &mut Memory) -> Result<String, CommandError> {
     let Some(text) = read(settings::FILE).and_then(|text| moved.to.put_into(&text)) else {
         let message = format!("the publishers at {} do not fit into the settings", moved.to.source);
-        return Err(Failure::new(Exit::Configuration, "configuration", message)
+        return Err(CommandError::new(Exit::Configuration, "configuration", message)
             .action(settings::SEE_MANUAL_ADVICE));
     };
 
@@ -78,7 +78,7 @@ pub(super) fn follow(moved: &Move, memory: &mut Memory) -> Result<String, Failur
 
 /// Remembers the settings, and puts them back if their file has become empty, as after a power cut
 /// in an editor.
-pub(super) fn keep_settings_whole() -> Result<(), Failure> {
+pub(super) fn keep_settings_whole() -> Result<(), CommandError> {
     let path = Path::new(settings::FILE);
     let (Ok(bytes), Ok(mut memory)) = (fs::read(path), Memory::read()) else { return Ok(()) };
     let is_empty = bytes.iter().all(|byte| *byte == 0);
@@ -127,7 +127,7 @@ pub(super) fn keep(
     release: &Release,
     package: &Package,
     source: &Source,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let dir = kept_directory(release.version);
     fs::create_dir_all(&dir).map_err(|error| package::copy_failure(&dir, &error))?;
     file::replace(&dir.join(release::FILE), description.text.as_bytes(), 0o644)?;
@@ -149,12 +149,12 @@ pub(super) fn kept_bridges() -> Vec<Release> {
 }
 
 /// Where the package of a kept bridge is: here, or else still at the old address.
-pub(super) fn find_package(version: Version, package: &Package) -> Whereabouts {
+pub(super) fn find_package(version: Version, package: &Package) -> PackageLocation {
     let dir = kept_directory(version);
     let old_address = read_kept(version).and_then(|offer| offer.moved?.from.source.parse().ok());
     match old_address {
-        Some(source) if !dir.join(&package.file).exists() => Whereabouts::OldAddress(source),
-        _ => Whereabouts::Kept(Source::Directory(dir)),
+        Some(source) if !dir.join(&package.file).exists() => PackageLocation::OldAddress(source),
+        _ => PackageLocation::Kept(Source::Directory(dir)),
     }
 }
 

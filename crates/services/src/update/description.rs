@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use hypernode_base::failure::Failure;
-use hypernode_base::input::file;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::input::file;
 
 use super::offer::Offer;
 use super::release::{self, Refusal};
@@ -22,7 +22,7 @@ pub(super) struct Description {
 }
 
 impl Description {
-    pub(super) fn fetch(source: &Source) -> Result<Description, Failure> {
+    pub(super) fn fetch(source: &Source) -> Result<Description, CommandError> {
         Ok(Description {
             text: source.text(release::FILE, release::FILE_MAX)?,
             signatures: source.text(release::SIGNATURES, release::SIGNATURES_MAX)?,
@@ -33,11 +33,11 @@ impl Description {
         Offer::read(&self.text, &self.signatures, &settings.keys)
     }
 
-    pub(super) fn save(&self, dir: &Path) -> Result<(), Failure> {
+    pub(super) fn save(&self, dir: &Path) -> Result<(), CommandError> {
         self.save_as(dir, release::FILE, release::SIGNATURES)
     }
 
-    fn save_as(&self, dir: &Path, name: &str, signatures_name: &str) -> Result<(), Failure> {
+    fn save_as(&self, dir: &Path, name: &str, signatures_name: &str) -> Result<(), CommandError> {
         file::replace(&dir.join(name), self.text.as_bytes(), 0o644)?;
         file::replace(&dir.join(signatures_name), self.signatures.as_bytes(), 0o644)
     }

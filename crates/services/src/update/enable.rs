@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::{file, stored_toml};
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::{file, stored_toml};
 use hypernode_node::disk::publishers::{FILE_BYTES_MAX, PACKAGED_FILE, Publishers};
 
 use super::settings::{self, Settings};
@@ -15,7 +15,7 @@ const HEADER: &str =
 
 /// Copies the package's publishers into the settings, where only a bridge changes them.
 /// Settings that exist are kept. Returns the result in words.
-pub fn run() -> Result<String, Failure> {
+pub fn run() -> Result<String, CommandError> {
     let path = Path::new(settings::FILE);
     let mut lines = Vec::new();
     if file::exists(path)? {
@@ -39,10 +39,10 @@ pub fn run() -> Result<String, Failure> {
 }
 
 /// The validated settings in the package, without their comments, which are for publishers.
-fn packaged_settings(path: &Path) -> Result<String, Failure> {
+fn packaged_settings(path: &Path) -> Result<String, CommandError> {
     if !file::exists(path)? {
         let message = "only the Debian package updates itself, and it is not installed here";
-        return Err(Failure::new(Exit::Missing, "no_publishers", message)
+        return Err(CommandError::new(Exit::Missing, "no_publishers", message)
             .action("update this program in the way that you installed it"));
     }
 
@@ -55,7 +55,7 @@ fn packaged_settings(path: &Path) -> Result<String, Failure> {
         .collect();
     if lines.is_empty() {
         let message = "whoever made this package has named no publishers";
-        return Err(Failure::new(Exit::Missing, "no_publishers", message)
+        return Err(CommandError::new(Exit::Missing, "no_publishers", message)
             .action(settings::SEE_MANUAL_ADVICE));
     }
     Settings::read(Some(path))?;
@@ -64,7 +64,7 @@ fn packaged_settings(path: &Path) -> Result<String, Failure> {
     let address = written.get("source").and_then(toml::Value::as_str).unwrap_or_default();
     if let Err(why) = source::check_absolute(address) {
         let message = format!("{}: {why}", path.display());
-        return Err(Failure::new(Exit::Configuration, "configuration", message));
+        return Err(CommandError::new(Exit::Configuration, "configuration", message));
     }
     Ok(format!("{HEADER}{}\n", lines.join("\n")))
 }

@@ -1,7 +1,7 @@
 //! What the end of a trial, or the owner's rollback, leaves in the updater's memory. This has no IO.
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
 
 use super::memory::{Memory, Rejected, Waiting};
 use super::trial::{Trial, TrialResult};
@@ -14,7 +14,7 @@ const REJECTED: &str = "release_rejected";
 const INCONCLUSIVE: &str = "update_unknown";
 
 /// Records the result of the running trial, and returns it in words.
-pub(super) fn end_trial(memory: &mut Memory, result: TrialResult) -> Result<String, Failure> {
+pub(super) fn end_trial(memory: &mut Memory, result: TrialResult) -> Result<String, CommandError> {
     let trial = memory.trial.take().expect("a trial has begun");
     let Trial { sequence, version, baseline, earning, .. } = trial;
     let waiting = memory.waiting.take().unwrap_or_default();
@@ -40,13 +40,13 @@ pub(super) fn end_trial(memory: &mut Memory, result: TrialResult) -> Result<Stri
             memory.waiting = Some(Waiting { tries, looks: 0, unwell: 0, pause: 0, ..waiting });
             let message =
                 format!("hypernode {version} was taken back: {why}. The cause may be another one");
-            Err(Failure::new(Exit::Later, INCONCLUSIVE, message)
+            Err(CommandError::new(Exit::Later, INCONCLUSIVE, message)
                 .action("it is tried again later; `hypernode status` says what the node lacks"))
         }
         TrialResult::Bad(why) | TrialResult::Inconclusive(why) => {
             let message = format!("hypernode {version} was taken back: {why}");
             memory.reject(Rejected { sequence, version, why });
-            Err(Failure::new(Exit::Failed, REJECTED, message).action(
+            Err(CommandError::new(Exit::Failed, REJECTED, message).action(
                 "tell its publishers. It is not tried again, unless you say it: sudo hypernode update apply",
             ))
         }
@@ -54,7 +54,7 @@ pub(super) fn end_trial(memory: &mut Memory, result: TrialResult) -> Result<Stri
 }
 
 /// Whether a run of the updater has only failed because its trial will be repeated.
-pub(super) fn is_inconclusive(failure: &Failure) -> bool {
+pub(super) fn is_inconclusive(failure: &CommandError) -> bool {
     failure.has_code(INCONCLUSIVE)
 }
 

@@ -21,7 +21,7 @@ const WITHOUT_ARCHIVES: [&str; 4] = [
 ];
 
 /// Why no package of ours should be installed now. This needs no download.
-pub(super) fn find_obstacle() -> Option<String> {
+pub(super) fn find_refusal() -> Option<String> {
     if query(PACKAGE, "${db:Status-Want}") == "hold" {
         return Some("its package is held, until `sudo apt-mark unhold hypernode`".to_owned());
     }

@@ -10,10 +10,10 @@ use std::fmt::Display;
 use std::fs;
 use std::time::Duration;
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::file::write_failure;
-use hypernode_base::text::output::print_stderr;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::file::write_failure;
+use hypernode_cli_support::text::output::print_stderr;
 use hypernode_node::host::clock::{milliseconds, sleep};
 use hypernode_units::duration::words;
 
@@ -61,7 +61,7 @@ pub(super) fn prepare_trial(
     source: &Source,
     memory: &mut Memory,
     look: impl FnOnce() -> Look,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let Candidate { release, package, sequence, .. } = candidate;
     let version = release.version;
 
@@ -99,14 +99,14 @@ pub(super) fn prepare_trial(
     memory.write()
 }
 
-fn not_installed(version: Version, why: impl Display) -> Failure {
+fn not_installed(version: Version, why: impl Display) -> CommandError {
     let message = format!("hypernode {version} is not installed: {why}");
-    Failure::new(Exit::Failed, "update_refused", message).action("nothing was changed")
+    CommandError::new(Exit::Failed, "update_refused", message).action("nothing was changed")
 }
 
 /// Runs the current trial to its end, saving the state after each step. Returns the result in
 /// words.
-pub(crate) fn run_trial(mut memory: Memory, every: Duration) -> Result<String, Failure> {
+pub(crate) fn run_trial(mut memory: Memory, every: Duration) -> Result<String, CommandError> {
     let mut pause = every;
     loop {
         let trial = memory.trial.as_mut().expect("a trial has begun");
@@ -154,11 +154,11 @@ fn next_package(trial: &Trial) -> (&'static str, Version) {
 }
 
 /// Fails while dpkg could not finish the next installation. The timer's next run goes on from here.
-fn check_dependencies(trial: &Trial) -> Result<(), Failure> {
+fn check_dependencies(trial: &Trial) -> Result<(), CommandError> {
     let (package, version) = next_package(trial);
     if let Some(why) = guards::find_unfinished_dependency(&memory::path(package)) {
         let message = format!("hypernode {version} is not installed now: {why}");
-        return Err(Failure::new(Exit::Later, "update_blocked", message));
+        return Err(CommandError::new(Exit::Later, "update_blocked", message));
     }
     Ok(())
 }
@@ -211,7 +211,7 @@ fn check(trial: &mut Trial, every: Duration) -> Option<TrialResult> {
 }
 
 /// Records the result of a trial, deletes its files, and returns the result in words.
-fn finish_trial(mut memory: Memory, result: TrialResult) -> Result<String, Failure> {
+fn finish_trial(mut memory: Memory, result: TrialResult) -> Result<String, CommandError> {
     let outcome = ending::end_trial(&mut memory, result);
     memory.write()?;
     clean_up();
@@ -220,7 +220,7 @@ fn finish_trial(mut memory: Memory, result: TrialResult) -> Result<String, Failu
 
 /// Reinstalls the version from before the last update at the owner's request, and returns that
 /// version.
-pub fn roll_back() -> Result<Version, Failure> {
+pub fn roll_back() -> Result<Version, CommandError> {
     let _lock = memory::lock()?;
     let mut memory = Memory::read()?;
     let installed = system::installed_version();
@@ -233,7 +233,7 @@ pub fn roll_back() -> Result<Version, Failure> {
         Ok(kept) if is_update_on_trial || is_last_update_installed => kept,
         _ => {
             let message = "the version before the installed one is not kept here";
-            return Err(Failure::new(Exit::Missing, "no_version_before", message)
+            return Err(CommandError::new(Exit::Missing, "no_version_before", message)
                 .action("install the package that you want with `apt install`"));
         }
     };

@@ -5,11 +5,11 @@
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::file::{self, io_failure};
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::file::{self, io_failure};
 use hypernode_node::disk::directory::{Lock, LockError};
-use hypernode_node::disk::small_file::{Contents, Damage, SmallFile};
+use hypernode_node::disk::small_file::{Contents, DamageOutcome, SmallFile};
 use hypernode_node::disk::update_status::{self, DIRECTORY};
 use serde::{Deserialize, Serialize};
 
@@ -136,14 +136,15 @@ impl Waiting {
 
 impl Memory {
     /// Reads the file. Without one the memory is empty.
-    pub fn read() -> Result<Memory, Failure> {
+    pub fn read() -> Result<Memory, CommandError> {
         let path = path(FILE);
         match SmallFile::at(&path).readable_by_all().read(Memory::parse) {
             Ok(Contents::Valid(memory)) => Ok(memory),
             Ok(Contents::Missing) => Ok(Memory::default()),
             Ok(Contents::Lost) => {
                 let message = format!("{} is damaged, and has no usable copy", path.display());
-                Err(Failure::new(Exit::Damaged, "update_memory", message).action(REPAIR_ADVICE))
+                Err(CommandError::new(Exit::Damaged, "update_memory", message)
+                    .action(REPAIR_ADVICE))
             }
             Err(error) => {
                 Err(io_failure("file", format!("{} cannot be read", path.display()), &error))
@@ -163,7 +164,7 @@ impl Memory {
     /// Keeps the remains of a lost file, so that the node reports the loss. The file itself stays
     /// until it is rewritten: without it, the next run would not know that a trial may be open.
     pub(crate) fn report_loss() {
-        let _ = std::fs::copy(path(FILE), Damage::Lost.remains_of(&path(FILE)));
+        let _ = std::fs::copy(path(FILE), DamageOutcome::Lost.remains_of(&path(FILE)));
     }
 
     /// Remembers a release that did not work here, without forgetting earlier ones.
@@ -238,7 +239,7 @@ impl Memory {
     }
 
     /// Writes the state to disk, durably.
-    pub(crate) fn write(&self) -> Result<(), Failure> {
+    pub(crate) fn write(&self) -> Result<(), CommandError> {
         let text = toml::to_string(self).expect("plain data");
         let written = SmallFile::at(&path(FILE)).readable_by_all().write(text.as_bytes());
         written.map_err(|error| file::write_failure(&path(FILE), &error))
@@ -251,7 +252,7 @@ pub(crate) fn path(name: &str) -> PathBuf {
 }
 
 /// Atomically writes a file in the updater's directory.
-pub(crate) fn write_file(name: &str, mode: u32, bytes: &[u8]) -> Result<(), Failure> {
+pub(crate) fn write_file(name: &str, mode: u32, bytes: &[u8]) -> Result<(), CommandError> {
     file::replace(&path(name), bytes, mode)
 }
 
@@ -278,21 +279,21 @@ pub(crate) fn delete_files_except(kept: &[&str]) {
 }
 
 /// Makes the directory, and keeps other updates out until dropped.
-pub(crate) fn lock() -> Result<Lock, Failure> {
+pub(crate) fn lock() -> Result<Lock, CommandError> {
     std::fs::create_dir_all(DIRECTORY).map_err(|error| directory_failure(&error))?;
     Lock::acquire(&path(LOCK_FILE)).map_err(|error| match error {
         LockError::Io(error) => directory_failure(&error),
         LockError::Held { .. } => {
-            Failure::new(Exit::Later, "update_runs", "an update is going on already")
+            CommandError::new(Exit::Later, "update_runs", "an update is going on already")
                 .action("`hypernode update status` shows how far it is; to interrupt it: sudo systemctl stop hypernode-update")
         }
     })
 }
 
-fn directory_failure(error: &std::io::Error) -> Failure {
+fn directory_failure(error: &std::io::Error) -> CommandError {
     match error.kind() {
         ErrorKind::PermissionDenied => {
-            Failure::new(Exit::Permission, "permission", "only root can control updates")
+            CommandError::new(Exit::Permission, "permission", "only root can control updates")
                 .action("run it with sudo")
         }
         _ => io_failure("file", format!("{DIRECTORY} cannot be used"), error),

@@ -2,17 +2,17 @@
 //!
 //! Following comes first, and depends on neither the version nor the health of the board. So no
 //! failed trial and no rollback keeps a board with retired keys. A board that cannot follow, or has
-//! no way to the newest release, stops with a [`DeadEnd`].
+//! no way to the newest release, stops with a [`StuckUpdateError`].
 //!
 //! This file has no IO. `apply` gathers the facts and carries the step out, and `next/model.rs`
 //! does the same in a model world.
 
-use super::dead_end::DeadEnd;
 use super::machine::Machine;
 use super::memory::Memory;
 use super::offer::Offer;
 use super::publisher_set::{Move, PackagedPublishers, PublisherSet};
 use super::release::{Package, Refusal, Release};
+use super::stuck::StuckUpdateError;
 
 /// All that the decision depends on.
 #[derive(Clone, Copy)]
@@ -50,7 +50,7 @@ pub(super) enum Next<'a> {
     AwaitFix(&'a str),
     /// Nothing newer is offered.
     Rest,
-    Stop(DeadEnd),
+    Stop(StuckUpdateError),
 }
 
 /// A package to install.
@@ -66,7 +66,7 @@ pub(super) struct Candidate<'a> {
 }
 
 impl Next<'_> {
-    pub(super) fn into_dead_end(self) -> Option<DeadEnd> {
+    pub(super) fn into_stuck_error(self) -> Option<StuckUpdateError> {
         if let Next::Stop(why) = self { Some(why) } else { None }
     }
 }
@@ -90,7 +90,7 @@ pub(super) fn next_step(facts: Facts<'_>) -> Next<'_> {
     let Some(offer) = facts.offer else { return Next::Fetch };
     let release = &offer.release;
     if let Err(why) = facts.machine.check_freshness(release) {
-        return Next::Stop(DeadEnd::Refused(why));
+        return Next::Stop(StuckUpdateError::Refused(why));
     }
 
     // The offer may be a bridge to new publishers.
@@ -102,7 +102,7 @@ pub(super) fn next_step(facts: Facts<'_>) -> Next<'_> {
             Err(why) => dead_end = Some(why),
         }
     } else if dead_end.is_none() && facts.trust.is_some() && facts.machine.has_outlived(release) {
-        dead_end = Some(DeadEnd::UnmarkedBridge);
+        dead_end = Some(StuckUpdateError::UnmarkedBridge);
     }
 
     // A board that cannot follow still gets the last release of its address.
@@ -114,19 +114,19 @@ pub(super) fn next_step(facts: Facts<'_>) -> Next<'_> {
 }
 
 /// Checks whether the board may follow this move of its publishers.
-fn check_move(moved: &Move, trust: &Trust, memory: &Memory) -> Result<(), DeadEnd> {
+fn check_move(moved: &Move, trust: &Trust, memory: &Memory) -> Result<(), StuckUpdateError> {
     if !moved.from.is_same_as(&trust.present) {
         let is_crossed = moved.to.is_same_as(&trust.present) || memory.has_retired(&moved.from);
         if is_crossed {
-            return Err(DeadEnd::CrossedBridge);
+            return Err(StuckUpdateError::CrossedBridge);
         }
-        return Err(DeadEnd::OtherSettings(moved.to.clone()));
+        return Err(StuckUpdateError::OtherSettings(moved.to.clone()));
     }
     if memory.has_retired(&moved.to) {
-        return Err(DeadEnd::LeadsBack(moved.to.clone()));
+        return Err(StuckUpdateError::LeadsBack(moved.to.clone()));
     }
     if trust.is_pinned {
-        return Err(DeadEnd::Pinned(moved.to.clone()));
+        return Err(StuckUpdateError::Pinned(moved.to.clone()));
     }
     Ok(())
 }
@@ -142,7 +142,7 @@ fn choose_package<'a>(facts: Facts<'a>, offer: &'a Offer) -> Next<'a> {
             if needs_step_between && let Some(bridge) = choose_kept_bridge(facts) {
                 return Next::Install(bridge);
             }
-            return Next::Stop(DeadEnd::Refused(why));
+            return Next::Stop(StuckUpdateError::Refused(why));
         }
     };
 

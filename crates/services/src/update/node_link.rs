@@ -3,15 +3,15 @@
 //! The node may be taken over, so it has a say only in when a signed release is installed. It is
 //! asked through its socket, since root should open no file that it controls.
 
-use hypernode_base::input::api::ApiClient;
+use hypernode_cli_support::input::api::ApiClient;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_node::disk::update_status::{self, RejectedUpdate, UpdateStatus, WaitingUpdate};
 use hypernode_node::host::clock::SystemClock;
 use serde::Deserialize;
 
-use super::dead_end::Remedy;
 use super::memory::{self, Memory};
 use super::settings::Policy;
+use super::stuck::Remedy;
 use super::version::Version;
 
 /// What the owner has chosen on the page.

@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 
 use blake2::digest::consts::U32;
 use blake2::{Blake2b, Digest};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::file::io_failure;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::file::io_failure;
 use hypernode_core::types::hash::Hash;
 
 use super::partial::{self, PartialDownload};
@@ -21,7 +21,11 @@ const WRONG_PACKAGE: &str = "release_package";
 
 /// Puts a package into a directory, and says where it is. One that is there already is kept;
 /// another file of that name is replaced.
-pub(crate) fn download(package: &Package, from: &Source, dir: &Path) -> Result<PathBuf, Failure> {
+pub(crate) fn download(
+    package: &Package,
+    from: &Source,
+    dir: &Path,
+) -> Result<PathBuf, CommandError> {
     let failed = |error: io::Error| copy_failure(dir, &error);
     std::fs::create_dir_all(dir).map_err(failed)?;
 
@@ -30,7 +34,7 @@ pub(crate) fn download(package: &Package, from: &Source, dir: &Path) -> Result<P
     for dir in dir.ancestors() {
         if !is_safe_from_other_users(dir).map_err(failed)? {
             let message = format!("others can write to {}, and change the package", dir.display());
-            return Err(Failure::new(Exit::Permission, "permission", message).action(
+            return Err(CommandError::new(Exit::Permission, "permission", message).action(
                 "name a directory of yours with --dir, such as your home, and leave out sudo",
             ));
         }
@@ -50,7 +54,7 @@ pub(crate) fn download(package: &Package, from: &Source, dir: &Path) -> Result<P
 }
 
 /// Opens the package at its source. Only a download that was cut off leaves anything in `dir`.
-fn open(package: &Package, from: &Source, dir: &Path) -> Result<File, Failure> {
+fn open(package: &Package, from: &Source, dir: &Path) -> Result<File, CommandError> {
     let download = PartialDownload::of(package, dir);
     let folder = match from {
         Source::Web(_) => Some(download.prepare().map_err(|error| copy_failure(dir, &error))?),
@@ -65,7 +69,7 @@ fn open(package: &Package, from: &Source, dir: &Path) -> Result<File, Failure> {
 }
 
 /// Copies the package into `dir` if it has the right hash.
-fn fetch(package: &Package, from: &Source, dir: &Path) -> Result<PathBuf, Failure> {
+fn fetch(package: &Package, from: &Source, dir: &Path) -> Result<PathBuf, CommandError> {
     let failed = |error: io::Error| copy_failure(dir, &error);
     let source = open(package, from, dir)?;
 
@@ -74,7 +78,7 @@ fn fetch(package: &Package, from: &Source, dir: &Path) -> Result<PathBuf, Failur
     if found != package.blake2b {
         let message =
             format!("{} is not the package that its publishers have signed", package.file);
-        return Err(Failure::new(Exit::Failed, WRONG_PACKAGE, message)
+        return Err(CommandError::new(Exit::Failed, WRONG_PACKAGE, message)
             .action("do not install it; tell them, it may have been changed on its way"));
     }
 
@@ -87,12 +91,14 @@ fn fetch(package: &Package, from: &Source, dir: &Path) -> Result<PathBuf, Failur
 }
 
 /// Explains why a part of a release cannot be written to `dir`.
-pub(super) fn copy_failure(dir: &Path, error: &io::Error) -> Failure {
+pub(super) fn copy_failure(dir: &Path, error: &io::Error) -> CommandError {
     let message = format!("the release cannot be copied to {}", dir.display());
     match error.kind() {
-        io::ErrorKind::PermissionDenied => Failure::new(Exit::Permission, "permission", message)
-            .with_cause(error)
-            .action("name a directory of yours with --dir"),
+        io::ErrorKind::PermissionDenied => {
+            CommandError::new(Exit::Permission, "permission", message)
+                .with_cause(error)
+                .action("name a directory of yours with --dir")
+        }
         _ => io_failure("file", message, error),
     }
 }

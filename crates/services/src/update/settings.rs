@@ -9,9 +9,9 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::Duration;
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::stored_toml;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::stored_toml;
 use hypernode_node::disk::publishers::{
     FILE_BYTES_MAX, Publishers, PublishersState, TRUSTED_FILE, is_secret_key,
 };
@@ -157,7 +157,7 @@ impl Window {
 
 impl Settings {
     /// Reads the settings from `path`, or from [`FILE`] by default.
-    pub fn read(path: Option<&Path>) -> Result<Settings, Failure> {
+    pub fn read(path: Option<&Path>) -> Result<Settings, CommandError> {
         let path = path.unwrap_or(Path::new(FILE));
         let text = stored_toml::read(path, FILE_BYTES_MAX, "settings").map_err(|failure| {
             match failure.exit() {
@@ -165,7 +165,7 @@ impl Settings {
                     let name = path.display();
                     let message =
                         format!("there is no {name}, so no publisher of updates is trusted");
-                    Failure::new(Exit::Missing, "file_missing", message)
+                    CommandError::new(Exit::Missing, "file_missing", message)
                         .action(how_to_trust_publishers())
                 }
                 // Do not advise `chown`: whoever owns this file can choose what is installed as root.
@@ -175,7 +175,8 @@ impl Settings {
         })?;
         Settings::parse(&text).map_err(|why| {
             let message = format!("{}: {why}", path.display());
-            Failure::new(Exit::Configuration, "configuration", message).action(SEE_MANUAL_ADVICE)
+            CommandError::new(Exit::Configuration, "configuration", message)
+                .action(SEE_MANUAL_ADVICE)
         })
     }
 
@@ -242,7 +243,7 @@ fn find_duplicate_key(keys: &[String]) -> Option<&String> {
 }
 
 /// What is wrong with the owner or the mode of [`FILE`], if anything.
-pub(super) fn permission_problem() -> Option<Failure> {
+pub(super) fn permission_problem() -> Option<CommandError> {
     let file = Path::new(FILE).metadata().ok()?;
     let forbidden_bits = if file.gid() == 0 { 0o002 } else { 0o022 };
     let message = if file.uid() != 0 || file.mode() & forbidden_bits != 0 {
@@ -253,7 +254,7 @@ pub(super) fn permission_problem() -> Option<Failure> {
         return None;
     };
     let action = format!("run `sudo chown root {FILE}` and `sudo chmod 644 {FILE}`");
-    Some(Failure::new(Exit::Permission, "permission", message).action(action))
+    Some(CommandError::new(Exit::Permission, "permission", message).action(action))
 }
 
 /// The next step on a machine without settings.

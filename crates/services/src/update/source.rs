@@ -16,9 +16,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::str::FromStr;
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::file::io_failure;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::file::io_failure;
 use rustix::fs::OFlags;
 use serde::Deserialize;
 
@@ -77,7 +77,7 @@ impl fmt::Display for Source {
 
 impl Source {
     /// Reads a text file of the release, of at most `most` bytes.
-    pub(crate) fn text(&self, name: &str, most: u64) -> Result<String, Failure> {
+    pub(crate) fn text(&self, name: &str, most: u64) -> Result<String, CommandError> {
         let mut text = String::new();
         let file = self.open(name, most)?;
         file.take(most).read_to_string(&mut text).map_err(|error| self.failure(name, &error))?;
@@ -86,7 +86,7 @@ impl Source {
 
     /// Opens a file of the release. An attacker may still be writing to it, so read it only once,
     /// and no more than `most` bytes.
-    pub(crate) fn open(&self, name: &str, most: u64) -> Result<File, Failure> {
+    pub(crate) fn open(&self, name: &str, most: u64) -> Result<File, CommandError> {
         self.open_through(None, name, most)
     }
 
@@ -97,7 +97,7 @@ impl Source {
         folder: Option<&Path>,
         name: &str,
         most: u64,
-    ) -> Result<File, Failure> {
+    ) -> Result<File, CommandError> {
         let address = format!("{self}/{name}");
         let opened = match (self, folder) {
             (Source::Directory(directory), _) => open(&directory.join(name)),
@@ -109,14 +109,15 @@ impl Source {
         opened.and_then(|file| check_size(file, most)).map_err(|error| self.failure(name, &error))
     }
 
-    fn failure(&self, name: &str, error: &io::Error) -> Failure {
+    fn failure(&self, name: &str, error: &io::Error) -> CommandError {
         let place = format!("{self}/{name}");
         if error.kind() == io::ErrorKind::StorageFull {
             return io_failure("storage", format!("{place} cannot be kept"), error);
         }
-        Failure::new(Exit::Unreachable, "release_unreachable", format!("{place}: {error}")).action(
-            "check the connection, and that the source is the directory of a signed release",
-        )
+        CommandError::new(Exit::Unreachable, "release_unreachable", format!("{place}: {error}"))
+            .action(
+                "check the connection, and that the source is the directory of a signed release",
+            )
     }
 }
 

@@ -2,20 +2,20 @@
 
 use std::path::Path;
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::api::ApiClient;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::api::ApiClient;
 use hypernode_core::types::clock::DAY_MS;
 use hypernode_units::duration::words;
 use rustix::system::sysinfo;
 use serde::Serialize;
 
-use super::dead_end::DeadEnd;
 use super::machine::Machine;
 use super::memory::{Memory, Rejected, Waiting};
 use super::next::{Facts, next_step};
 use super::settings::{self, Policy, Settings};
 use super::source::{FETCH_DIR, Source};
+use super::stuck::StuckUpdateError;
 use super::trial::Trial;
 use super::version::Version;
 use super::{VerifiedRelease, bridge, description, is_switched_off, release, system};
@@ -49,12 +49,12 @@ pub struct UpdaterReport {
     /// Where the publishers have moved, while this machine has not followed them.
     pub moved_to: Option<String>,
     /// A fault in the settings, or why the release that was fetched last leads no further.
-    pub problem: Option<Failure>,
+    pub problem: Option<CommandError>,
 }
 
 impl UpdaterReport {
     /// Reads the settings and the saved state, and asks the installed program and the node.
-    pub fn collect(config: Option<&Path>) -> Result<UpdaterReport, Failure> {
+    pub fn collect(config: Option<&Path>) -> Result<UpdaterReport, CommandError> {
         let settings = Settings::read(config);
         let memory = Memory::read()?;
         let fetched_ms = fetched_ms();
@@ -105,7 +105,7 @@ impl UpdaterReport {
 /// What the timer's next run will find.
 struct Prospect {
     moved_to: Option<String>,
-    problem: Option<Failure>,
+    problem: Option<CommandError>,
 }
 
 impl Prospect {
@@ -124,12 +124,12 @@ impl Prospect {
             memory,
             is_unattended: true,
         })
-        .into_dead_end();
+        .into_stuck_error();
 
         let packaged = trust.and_then(|trust| trust.packaged?.move_from(&trust.present));
         let moved = offer.and_then(|offer| offer.moved.clone()).or(packaged);
         let dead_end =
-            dead_end.or_else(|| description::last_refusal(settings).map(DeadEnd::Refused));
+            dead_end.or_else(|| description::last_refusal(settings).map(StuckUpdateError::Refused));
         Prospect {
             moved_to: moved.map(|moved| moved.to.source),
             problem: dead_end.map(|dead_end| dead_end.failure()).or(fetched.and_then(Result::err)),

@@ -10,8 +10,8 @@ use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::Duration;
 
-use hypernode_base::text::output::print_stderr;
-use hypernode_node::documents::MembersDocument;
+use hypernode_cli_support::text::output::print_stderr;
+use hypernode_node::api_types::MembersDocument;
 use hypernode_node::host::clock::{milliseconds, sleep};
 use hypernode_node::host::process;
 use serde_json::Value;
@@ -38,7 +38,7 @@ const REPACK_SCRIPT: &str = include_str!("keep-installed.sh");
 
 /// Why a command has given no result.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum CommandError {
+pub(crate) enum ToolError {
     #[error(transparent)]
     Io(#[from] io::Error),
     /// It has ended with an error, for this reason.
@@ -50,14 +50,14 @@ pub(crate) enum CommandError {
 }
 
 /// Makes a package of what is installed now.
-pub(crate) fn repack_installed(to: &Path) -> Result<(), CommandError> {
+pub(crate) fn repack_installed(to: &Path) -> Result<(), ToolError> {
     let mut command = with_timeout(INSTALL_TIMEOUT_SECONDS, "sh");
     run(command.args(["-c", REPACK_SCRIPT, "sh"]).arg(to)).map(|_| ())
 }
 
 /// Unpacks a package, and checks that it has the update timer and that its program reports
 /// `version`. Returns the defect, if there is one.
-pub(crate) fn find_defect(deb: &Path, version: Version) -> Result<Option<String>, CommandError> {
+pub(crate) fn find_defect(deb: &Path, version: Version) -> Result<Option<String>, ToolError> {
     let unpacked = tempfile::tempdir_in(memory::path(""))?;
     let place = unpacked.path();
     run(with_timeout(INSTALL_TIMEOUT_SECONDS, "dpkg-deb").arg("--extract").args([deb, place]))?;
@@ -77,7 +77,7 @@ pub(crate) fn find_defect(deb: &Path, version: Version) -> Result<Option<String>
 }
 
 /// Installs a package, newer or older than what is there. It restarts the node between two duties.
-pub(crate) fn install(deb: &Path) -> Result<(), CommandError> {
+pub(crate) fn install(deb: &Path) -> Result<(), ToolError> {
     let mut command = with_timeout(INSTALL_TIMEOUT_SECONDS, "dpkg");
     run(command.args(["--force-confold", "--install"]).arg(deb))?;
     // The package restarts a node that runs. One that has failed or hangs does not run, but it did
@@ -167,21 +167,21 @@ pub(crate) fn installed_version() -> Option<Version> {
 }
 
 /// The version of a Debian package.
-pub(crate) fn version_of(deb: &Path) -> Result<Version, CommandError> {
+pub(crate) fn version_of(deb: &Path) -> Result<Version, ToolError> {
     let full = package_fields(deb, "${Version}")?;
     // The part after the dash is the Debian revision.
     let version = full.split('-').next().unwrap_or_default();
-    version.parse().map_err(CommandError::BadOutput)
+    version.parse().map_err(ToolError::BadOutput)
 }
 
 /// Fills the fields of a Debian package into `format`.
-pub(super) fn package_fields(deb: &Path, format: &str) -> Result<String, CommandError> {
+pub(super) fn package_fields(deb: &Path, format: &str) -> Result<String, ToolError> {
     let mut command = with_timeout(QUERY_TIMEOUT_SECONDS, "dpkg-deb");
     run(command.args(["--showformat", format, "--show"]).arg(deb))
 }
 
 /// The time of day where the machine is: `0215`.
-pub(crate) fn time_of_day() -> Result<String, CommandError> {
+pub(crate) fn time_of_day() -> Result<String, ToolError> {
     run(with_timeout(QUERY_TIMEOUT_SECONDS, "date").arg("+%H%M"))
 }
 
@@ -197,14 +197,14 @@ pub(super) fn with_timeout(seconds: u32, program: impl AsRef<std::ffi::OsStr>) -
 ///
 /// It prints into files. A pipe would stay open as long as any process below the command lives, and
 /// we would wait for that.
-pub(super) fn run(command: &mut Command) -> Result<String, CommandError> {
+pub(super) fn run(command: &mut Command) -> Result<String, ToolError> {
     let (status, stdout, stderr) = capture_output(command)?;
     if status.success() {
         return Ok(stdout.trim_end().to_owned());
     }
     let reason =
         find_reason(&stderr).unwrap_or_else(|| format!("{:?}: {status}", command.get_program()));
-    Err(CommandError::Failed(reason))
+    Err(ToolError::Failed(reason))
 }
 
 /// The first error in what a command has printed, or else its last line. dpkg ends with the name of the

@@ -18,7 +18,7 @@
 //! standstill that is every node, so they take turns then too, and all turns fit into the second day.
 
 use hypernode_core::types::hash::{Hash, hash};
-use hypernode_node::documents::{MemberDocument, MemberState, MembersDocument};
+use hypernode_node::api_types::{MemberDocument, MemberState, MembersDocument};
 use hypernode_node::host::clock::milliseconds;
 use hypernode_units::duration::words;
 

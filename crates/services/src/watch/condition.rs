@@ -6,10 +6,10 @@
 use std::net::IpAddr;
 use std::path::Path;
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::api::{self, ApiClient};
-use hypernode_base::input::config::Layers;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::api::{self, ApiClient};
+use hypernode_cli_support::input::config::Layers;
 use hypernode_core::contract::status::{Duty, Status};
 use hypernode_core::homes::line::{LineState, VerdictKind};
 use hypernode_core::report::health::{Health, Reason, Verdict};
@@ -21,21 +21,21 @@ use hypernode_core::types::contact::Contact;
 use hypernode_core::types::name::title;
 use hypernode_core::types::peer_record::PortState;
 use hypernode_core::types::text::plain;
-use hypernode_node::disk::run_mark::RunMarkFile;
-use hypernode_node::documents::{
+use hypernode_node::api_types::{
     AwayDocument, DecisionDocument, DelegationDocument, KnownCauses, LineDocument,
     MasternodeDocument, MemberDocument, MembersDocument, NoticeDocument, OwnerDocument,
     StatusDocument, WatchDocument,
 };
+use hypernode_node::disk::run_mark::RunMarkFile;
 use hypernode_node::health::machine::find_hardware_problems;
 use hypernode_notices::document::NoticeText;
 use hypernode_notices::notice::NOTICE_DAYS_MAX;
 use hypernode_units::date;
 use serde::{Deserialize, Serialize};
 
-use super::obstacles::Obstacles;
+use super::unavailable::UnavailableChannels;
 use super::{coin, switch_off};
-use crate::alerts::message::{Event, Message};
+use crate::alerts::message::{Event, OwnerMessage};
 use crate::alerts::wording::{AbsenceCause, Board, PastOutage, Wording, cut_technical_details};
 use crate::update;
 
@@ -132,7 +132,7 @@ pub struct PollFindings {
     pub(super) maintainers_notices: Vec<NoticeText>,
     /// `None` unless we send alerts on a coin's network, and the node has answered.
     pub(super) delegation: Option<DelegationDocument>,
-    pub(super) obstacles: Obstacles,
+    pub(super) obstacles: UnavailableChannels,
     /// The node's verdicts on lines and power.
     pub(super) line: Option<LineDocument>,
     /// The messages that the node wants sent as a watcher.
@@ -167,9 +167,9 @@ impl Condition {
     }
 
     /// The message that the condition began at `at`.
-    pub(crate) fn message(&self, at: u64) -> Message {
+    pub(crate) fn message(&self, at: u64) -> OwnerMessage {
         let member = if self.event == Event::MemberAway { self.subject.clone() } else { None };
-        Message { event: self.event, member, at, text: self.text.clone() }
+        OwnerMessage { event: self.event, member, at, text: self.text.clone() }
     }
 
     /// Whether the condition is a reason that often comes and goes by itself.
@@ -214,7 +214,7 @@ impl PollFindings {
     /// Asks the node. `answer` is what it said a moment ago.
     pub(crate) fn gather(
         api: &ApiClient,
-        answer: Result<WatchDocument, Failure>,
+        answer: Result<WatchDocument, CommandError>,
         time: Timestamp,
     ) -> PollFindings {
         let is_node_stopped =

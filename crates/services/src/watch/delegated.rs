@@ -8,12 +8,12 @@ use hypernode_core::homes::alert_limits::RETRY_MS;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::message::delegation::DelegatedAlert;
-use hypernode_node::documents::DelegationDocument;
+use hypernode_node::api_types::DelegationDocument;
 use serde::{Deserialize, Serialize};
 
 use super::condition::PollFindings;
 use super::fixed_texts;
-use crate::alerts::message::{Event, Message};
+use crate::alerts::message::{Event, OwnerMessage};
 use crate::alerts::outbox::Outbox;
 
 /// The most alerts that wait here. Others stay in the outbox.
@@ -34,7 +34,7 @@ pub(super) struct Delegated(Vec<Waiting>);
 struct Waiting {
     alert: DelegatedAlert,
     /// What we would send ourselves.
-    message: Message,
+    message: OwnerMessage,
     /// The key of the condition that must still hold, if the message is about the present.
     condition: Option<String>,
     /// The owner's other contacts, which get the message in another way.
@@ -89,7 +89,7 @@ impl Delegated {
     pub(super) fn take(
         &mut self,
         situation: &Situation,
-        message: &Message,
+        message: &OwnerMessage,
         condition: Option<&str>,
         contact: &Contact,
         contacts: &[Contact],

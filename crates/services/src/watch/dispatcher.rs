@@ -5,13 +5,13 @@
 
 use std::path::Path;
 
-use hypernode_base::failure::Failure;
+use hypernode_cli_support::error::CommandError;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::message::delegation::DelegationCall;
 use hypernode_core::types::watch::{Delivery, Occasion};
-use hypernode_node::documents::{DelegationDocument, OwnerDocument, SentNotice, WatchOrder};
+use hypernode_node::api_types::{DelegationDocument, OwnerDocument, SentNotice, WatchRequest};
 
 use super::condition::PollFindings;
 use super::delegated::Situation;
@@ -19,7 +19,7 @@ use super::fixed_texts;
 use super::memory::{FALLBACK_SILENT_SECONDS, Memory};
 use super::poller::PollRequest;
 use super::rest::Rest;
-use crate::alerts::message::{Envelope, Message, Source};
+use crate::alerts::message::{Envelope, OwnerMessage, Source};
 use crate::alerts::queue::{AlertQueue, Attempt};
 
 /// All that the watch service knows.
@@ -55,7 +55,7 @@ impl Dispatcher {
         sends_alerts: bool,
         state_file: Option<&Path>,
         is_fallback: bool,
-    ) -> Result<Dispatcher, Failure> {
+    ) -> Result<Dispatcher, CommandError> {
         let memory = Memory::read(state_file)?;
         Ok(Dispatcher {
             queue: sends_alerts.then(|| AlertQueue::new(memory.quota.clone())),
@@ -107,7 +107,7 @@ impl Dispatcher {
             wanted: self.memory.delegated.wanted(),
             sent: self.being_reported.delegated.clone(),
         };
-        let order = WatchOrder {
+        let order = WatchRequest {
             can_tell: self.queue.is_some(),
             sending: self
                 .queue
@@ -116,7 +116,7 @@ impl Dispatcher {
             sent: self.being_reported.as_watcher.clone(),
             delegation,
             is_fallback: self.is_fallback,
-            ..WatchOrder::default()
+            ..WatchRequest::default()
         };
         PollRequest {
             now,
@@ -129,7 +129,7 @@ impl Dispatcher {
     }
 
     /// Queues the messages that are due after a poll, and returns the new ones for our own owner.
-    pub fn handle_findings(&mut self, now: u64, facts: &PollFindings) -> Vec<Message> {
+    pub fn handle_findings(&mut self, now: u64, facts: &PollFindings) -> Vec<OwnerMessage> {
         let has_new_contacts = self.memory.update_owner(facts);
         if has_new_contacts {
             self.memory.outbox.has_no_contact = false;

@@ -5,18 +5,18 @@
 use hypernode_core::report::reasons::ReasonKind;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::message::delegation::AlertTopic;
-use hypernode_node::documents::DelegatedRequest;
+use hypernode_node::api_types::DelegatedRequest;
 
 use super::condition::{PollFindings, code_in_key, maintainers_condition, notice_id_in_key};
 use super::switch_off;
-use crate::alerts::message::{Envelope, Event, Message, Source};
+use crate::alerts::message::{Envelope, Event, OwnerMessage, Source};
 use crate::alerts::wording::own_test_text;
 
 /// The board that this one has replaced is no longer needed.
 const OLD_BOARD: &str = "old_board";
 
 /// The topic under which a message of our outbox is delegated. `None` for an all-clear.
-pub(super) fn topic_of(message: &Message, condition: Option<&str>) -> Option<AlertTopic> {
+pub(super) fn topic_of(message: &OwnerMessage, condition: Option<&str>) -> Option<AlertTopic> {
     if let Some(id) = condition.and_then(notice_id_in_key) {
         return Some(AlertTopic::Notice { id: id.to_owned() });
     }
@@ -46,7 +46,7 @@ pub(super) fn compose(request: &DelegatedRequest, facts: &PollFindings) -> Optio
 
     let member = Some(request.member.clone());
     Some(Envelope {
-        message: Message { event, member: member.clone(), at: facts.time.0 / 1000, text },
+        message: OwnerMessage { event, member: member.clone(), at: facts.time.0 / 1000, text },
         subject,
         recipient: member,
         contact: Some(request.alert.contact.clone()),
@@ -105,7 +105,8 @@ mod tests {
     use super::*;
 
     fn code_of(event: Event, condition: Option<&str>) -> Option<String> {
-        let message = Message { event, member: None, at: 7, text: "the board's words".to_owned() };
+        let message =
+            OwnerMessage { event, member: None, at: 7, text: "the board's words".to_owned() };
         topic_of(&message, condition).map(|topic| match topic {
             AlertTopic::Notice { id } => format!("notice {id}"),
             AlertTopic::Board { code, .. } => code,

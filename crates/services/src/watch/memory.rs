@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::file;
-use hypernode_base::text::output::print_stderr;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::file;
+use hypernode_cli_support::text::output::print_stderr;
 use hypernode_core::contract::note::MissReason;
 use hypernode_core::contract::status::Duty;
 use hypernode_core::homes::line::VerdictKind;
@@ -14,9 +14,9 @@ use hypernode_core::report::reasons::ReasonKind;
 use hypernode_core::report::turns::{PastTurn, TurnOutcome};
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::contact::Contact;
+use hypernode_node::api_types::OwnerDocument;
 use hypernode_node::disk::json_file;
 use hypernode_node::disk::small_file::{Contents, SmallFile, set_aside};
-use hypernode_node::documents::OwnerDocument;
 use serde::{Deserialize, Serialize};
 
 use super::condition::{Condition, PollFindings};
@@ -24,7 +24,7 @@ use super::delegated::{Delegated, Situation};
 use super::outages::{Aftermath, CAUSE_WAIT_SECONDS, NoticeTimer, OwnOutages};
 use super::{coin, switch_off};
 use crate::alerts::copies::Copies;
-use crate::alerts::message::{Event, Message};
+use crate::alerts::message::{Event, OwnerMessage};
 use crate::alerts::outbox::Outbox;
 use crate::alerts::quota::Quota;
 use crate::alerts::wording::{Board, PastOutage, Wording, own_test_text, test_text};
@@ -100,13 +100,13 @@ pub(crate) struct Memory {
 
 impl Memory {
     /// Loads the state from `path`. Without a path, the state starts empty and is never saved.
-    pub(crate) fn read(path: Option<&Path>) -> Result<Memory, Failure> {
+    pub(crate) fn read(path: Option<&Path>) -> Result<Memory, CommandError> {
         let Some(path) = path else { return Ok(Memory::default()) };
         let saved = SmallFile::at(path);
         if !saved.has_valid_copy() && is_foreign(path)? {
             let message =
                 format!("{} is no memory of `watch`, and would be overwritten", path.display());
-            return Err(Failure::new(Exit::Failed, "exists", message)
+            return Err(CommandError::new(Exit::Failed, "exists", message)
                 .action("give --remember another name"));
         }
         // With a lost file we start anew, and report again what is still the case.
@@ -172,7 +172,7 @@ impl Memory {
         &mut self,
         now: u64,
         facts: &PollFindings,
-    ) -> Vec<Message> {
+    ) -> Vec<OwnerMessage> {
         self.aftermath.update(now, facts);
         let mut messages = self.queue_alarms(now, facts);
         let doubted =
@@ -213,7 +213,7 @@ impl Memory {
     }
 
     /// Queues an alarm for each condition that has lasted long enough and is news to the owner.
-    fn queue_alarms(&mut self, now: u64, facts: &PollFindings) -> Vec<Message> {
+    fn queue_alarms(&mut self, now: u64, facts: &PollFindings) -> Vec<OwnerMessage> {
         let before = std::mem::take(&mut self.lasting);
         let mut messages = Vec::new();
         // The alarm about a voided restart names the repair. A second one, about the halt that comes
@@ -269,7 +269,7 @@ impl Memory {
     }
 
     /// Queues an all-clear for each reported condition that is over, and forgets the condition.
-    fn queue_all_clears(&mut self, now: u64, facts: &PollFindings) -> Vec<Message> {
+    fn queue_all_clears(&mut self, now: u64, facts: &PollFindings) -> Vec<OwnerMessage> {
         let before = std::mem::take(&mut self.ending);
         let mut messages = Vec::new();
 
@@ -420,14 +420,14 @@ impl Memory {
         {
             if !to.is_empty() {
                 let member = Some(self.owner.member.clone());
-                let message = Message { event: Event::Test, member, at: at.0 / 1000, text };
+                let message = OwnerMessage { event: Event::Test, member, at: at.0 / 1000, text };
                 self.outbox.push(None, message, except);
             }
         }
     }
 
     /// One message about all slots that this node has missed since the last poll.
-    fn missed_slots_message(&mut self, facts: &PollFindings) -> Option<Message> {
+    fn missed_slots_message(&mut self, facts: &PollFindings) -> Option<OwnerMessage> {
         let newest = facts.slots.last().map(|duty| (duty.round, duty.slot));
         let before = self.slot;
         self.slot = newest.max(before);
@@ -469,7 +469,7 @@ impl Memory {
         };
         // The causes are worded for operators, who call a turn a slot.
         let text = format!("Your board has missed {count} {}.", detail.replace("slot", "turn"));
-        Some(Message { event: Event::SlotMissed, member: None, at: facts.time.0 / 1000, text })
+        Some(OwnerMessage { event: Event::SlotMissed, member: None, at: facts.time.0 / 1000, text })
     }
 }
 
@@ -479,7 +479,7 @@ fn find_turn<'a>(facts: &'a PollFindings, duty: &Duty) -> Option<&'a PastTurn> {
 }
 
 /// Whether a file holds something other than a state, which must not be overwritten.
-fn is_foreign(path: &Path) -> Result<bool, Failure> {
+fn is_foreign(path: &Path) -> Result<bool, CommandError> {
     let text = match file::read_stored(path, FILE_BYTES_MAX, "the memory of `watch`") {
         Err(failure) if failure.exit() == Exit::Missing => return Ok(false),
         text => text?,
@@ -493,7 +493,7 @@ fn closing_messages(
     condition: &Condition,
     outage: PastOutage,
     owner: &OwnerDocument,
-) -> Option<(Message, Message)> {
+) -> Option<(OwnerMessage, OwnerMessage)> {
     let wording = Wording::for_owner(owner);
     let at = outage.to.0 / 1000;
     // Only the alarm's first sentence is repeated. The rest is advice, and a holder who followed that
@@ -504,7 +504,7 @@ fn closing_messages(
             let member = condition.subject.clone();
             let text = wording
                 .all_clear(Board::Other(owner.title_of_other(member.as_ref()?)), Some(outage));
-            let message = Message { event: Event::MemberBack, member, at, text };
+            let message = OwnerMessage { event: Event::MemberBack, member, at, text };
             return Some((message.clone(), message));
         }
         Event::CutOff => "Your board reaches the other boards again.".to_owned(),
@@ -528,8 +528,8 @@ fn closing_messages(
     let report =
         format!("This lasted {}, and is over: {fact}.", wording.span(outage.from, outage.to));
     Some((
-        Message { event: Event::Over, member: None, at, text: all_clear },
-        Message { event: Event::Over, member: None, at, text: report },
+        OwnerMessage { event: Event::Over, member: None, at, text: all_clear },
+        OwnerMessage { event: Event::Over, member: None, at, text: report },
     ))
 }
 
@@ -562,7 +562,7 @@ mod tests {
         }
     }
 
-    fn events(messages: &[Message]) -> Vec<Event> {
+    fn events(messages: &[OwnerMessage]) -> Vec<Event> {
         messages.iter().map(|message| message.event).collect()
     }
 

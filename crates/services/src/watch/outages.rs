@@ -14,11 +14,11 @@ use std::collections::BTreeMap;
 use hypernode_core::homes::line::VerdictKind;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::watch::Occasion;
-use hypernode_node::documents::{NoticeDocument, OwnerDocument};
+use hypernode_node::api_types::{NoticeDocument, OwnerDocument};
 use serde::{Deserialize, Serialize};
 
 use super::condition::{ALARM_AFTER_MS, Condition, IsolationLevel, PollFindings};
-use crate::alerts::message::{Envelope, Event, Message, Source};
+use crate::alerts::message::{Envelope, Event, OwnerMessage, Source};
 use crate::alerts::wording::{Board, PastOutage, Wording, test_text};
 
 /// How long an all-clear waits for the member to say why it was away.
@@ -139,7 +139,7 @@ impl OwnOutages {
         now: u64,
         facts: &PollFindings,
         owner: &OwnerDocument,
-    ) -> Vec<(Message, bool)> {
+    ) -> Vec<(OwnerMessage, bool)> {
         if facts.isolation != IsolationLevel::None || !facts.node_answered {
             self.last_isolated_at = now;
         }
@@ -186,7 +186,7 @@ impl OwnOutages {
         *settled = listed;
         let wording = Wording::for_owner(owner);
         let board = Board::Own(owner.title(&owner.member));
-        let message = |event, at: Timestamp, text| Message {
+        let message = |event, at: Timestamp, text| OwnerMessage {
             event,
             member: Some(owner.member.clone()),
             at: at.0 / 1000,

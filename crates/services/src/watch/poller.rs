@@ -1,20 +1,20 @@
 //! The part of a poll that blocks: requests to the node, and checks of what we can send. It runs on
 //! another thread, so that no alert about a monitor waits for it.
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::api::{self, ApiClient};
-use hypernode_base::text::output::print_stderr;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::api::{self, ApiClient};
+use hypernode_cli_support::text::output::print_stderr;
 use hypernode_core::homes::line::LineState;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::watch::Occasion;
-use hypernode_node::documents::{WatchDocument, WatchOrder};
+use hypernode_node::api_types::{WatchDocument, WatchRequest};
 
 use super::condition::{IsolationLevel, PollFindings};
-use super::obstacles::Obstacles;
 use super::side_alerts::ChangePoll;
-use crate::alerts::message::Message;
+use super::unavailable::UnavailableChannels;
+use crate::alerts::message::OwnerMessage;
 use crate::alerts::queue::describe_failure;
 use crate::alerts::sender::Sender;
 use crate::alerts::uplink::Uplink;
@@ -45,7 +45,7 @@ pub struct Poller {
     has_answered: Option<bool>,
     /// The isolation found by the last poll.
     isolation: IsolationLevel,
-    obstacles: Obstacles,
+    obstacles: UnavailableChannels,
     is_owner_unreachable: bool,
     self_checked_at: Option<u64>,
 }
@@ -54,7 +54,7 @@ pub struct Poller {
 pub struct PollRequest {
     /// Seconds since the service has started.
     pub(super) now: u64,
-    pub(super) order: WatchOrder,
+    pub(super) order: WatchRequest,
     pub(super) own_contacts: Vec<Contact>,
     /// Those of them to which the readers would write for us.
     pub(super) served_contacts: Vec<Contact>,
@@ -64,7 +64,7 @@ pub struct PollRequest {
 }
 
 /// The findings of a poll, and the messages of side products that are only printed.
-pub type PollResult = Result<(PollFindings, Vec<Message>), Failure>;
+pub type PollResult = Result<(PollFindings, Vec<OwnerMessage>), CommandError>;
 
 impl SenderChecks for Sender {
     fn why_unable(&self, scheme: &str) -> Option<String> {
@@ -126,7 +126,7 @@ impl Poller {
         };
 
         if self.has_unreported_loss && answer.is_ok() {
-            let report = self.api.post("/v1/watch?memory_lost=1", &WatchOrder::default());
+            let report = self.api.post("/v1/watch?memory_lost=1", &WatchRequest::default());
             self.has_unreported_loss = report.is_err();
         }
 

@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
-use hypernode_base::failure::Failure;
-use hypernode_base::input::api::ApiClient;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::input::api::ApiClient;
 use hypernode_node::host::clock::sleep;
 use smol::Timer;
 use smol::channel::{self, Receiver};
@@ -80,7 +80,7 @@ impl Changes {
         smol::unblock(move || {
             while !wake.is_closed() {
                 let mut last = None;
-                let _: Failure = api.follow_health(REST_SECONDS, sends_alerts, |event| {
+                let _: CommandError = api.follow_health(REST_SECONDS, sends_alerts, |event| {
                     if last != Some(event.digest) {
                         last = Some(event.digest);
                         // A full channel wakes the service already.

@@ -4,7 +4,7 @@
 //! running. Hours later the network no longer needs it, and nothing else would say so.
 
 use hypernode_core::report::holder::{HolderStatus, Stage};
-use hypernode_node::documents::change::ChangeDocument;
+use hypernode_node::api_types::change::ChangeDocument;
 use hypernode_node::settings::change::ChangeKind;
 
 pub(super) const OWN_BOARD: &str = "own_board";

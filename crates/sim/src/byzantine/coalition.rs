@@ -17,7 +17,7 @@ use hypernode_core::contract::event::{Output, PeerId};
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::SecretKey;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::point::Point;
 use hypernode_core::types::seal::{Proposal, Step, Vote};
 use hypernode_core::types::tx::Tx;
@@ -35,7 +35,7 @@ pub(crate) struct Coalition {
 #[derive(Default)]
 struct CoalitionState {
     /// The announcement and point of a round's last block that no honest host has seen.
-    hidden_block: Option<(Rc<Message>, Point)>,
+    hidden_block: Option<(Rc<PeerMessage>, Point)>,
     bodies: BTreeMap<Point, Vec<Tx>>,
     attack: Option<ForkAttack>,
     /// The number of fork attacks so far.
@@ -47,8 +47,8 @@ struct CoalitionState {
 #[derive(Clone)]
 struct ForkAttack {
     number: u64,
-    block: Rc<Message>,
-    messages_per_half: [Vec<Rc<Message>>; 2],
+    block: Rc<PeerMessage>,
+    messages_per_half: [Vec<Rc<PeerMessage>>; 2],
 }
 
 impl Coalition {
@@ -61,7 +61,7 @@ impl Coalition {
     }
 
     /// Stores a withheld block for the next fork attack.
-    pub(crate) fn hide_block(&self, block: Rc<Message>, point: Point, messages: Vec<Tx>) {
+    pub(crate) fn hide_block(&self, block: Rc<PeerMessage>, point: Point, messages: Vec<Tx>) {
         let mut shared = self.shared.borrow_mut();
         shared.hidden_block = Some((block, point));
         shared.bodies.insert(point, messages);
@@ -127,17 +127,17 @@ impl Coalition {
         original: &Vote,
         key: &SecretKey,
         view: &HostView,
-    ) -> Vec<Rc<Message>> {
+    ) -> Vec<Rc<PeerMessage>> {
         let network = &view.participants.network;
         let verifier = &view.participants.verifier;
         let value = Some(checkpoint.id());
         let Vote { index, view: number, .. } = *original;
         let vote = Vote::sign((index, number, Step::Propose), value, key, network, verifier);
         let proposal = Proposal { vote, checkpoint, prepared: None };
-        let mut messages = vec![Rc::new(Message::Proposal(Box::new(proposal)))];
+        let mut messages = vec![Rc::new(PeerMessage::Proposal(Box::new(proposal)))];
         for step in [Step::Prepare, Step::Commit] {
             let votes = self.sign_votes((index, number, step), value, view);
-            messages.push(Rc::new(Message::Votes(votes)));
+            messages.push(Rc::new(PeerMessage::Votes(votes)));
         }
         messages
     }
@@ -163,11 +163,11 @@ impl Coalition {
         let (with, without): (Vec<PeerId>, Vec<PeerId>) =
             peers.iter().partition(|peer| view.net.remote_host(**peer).is_multiple_of(2));
         let block = attack.block.clone();
-        let mut effects = vec![Output::Send { peers: with.clone(), message: block }];
+        let mut outputs = vec![Output::Send { peers: with.clone(), message: block }];
         for (peers, messages) in [without, with].into_iter().zip(attack.messages_per_half) {
             let sends = messages.into_iter();
-            effects.extend(sends.map(|message| Output::Send { peers: peers.clone(), message }));
+            outputs.extend(sends.map(|message| Output::Send { peers: peers.clone(), message }));
         }
-        effects
+        outputs
     }
 }

@@ -14,7 +14,7 @@ use hypernode_core::types::clock::{Slot, Timestamp};
 use hypernode_core::types::hash::{BlockHash, Hash, TxId};
 use hypernode_core::types::header::Header;
 use hypernode_core::types::key::SecretKey;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::seal::{Proposal, Step, Vote};
 use hypernode_core::types::tx::{Body, Tx};
@@ -86,7 +86,7 @@ impl ProposerAttack {
 /// What one half of the peers gets in a view.
 #[derive(Clone)]
 struct Offer {
-    block: Option<Rc<Message>>,
+    block: Option<Rc<PeerMessage>>,
     checkpoint: Option<Checkpoint>,
 }
 
@@ -132,23 +132,27 @@ impl ByzantineProposer {
     }
 
     /// Answers a request for something that is withheld. `None` if it is about anything else.
-    pub(crate) fn intercept_request(&self, peer: PeerId, message: &Message) -> Option<Vec<Output>> {
-        if let Message::WantBodies { points, .. } = message {
+    pub(crate) fn intercept_request(
+        &self,
+        peer: PeerId,
+        message: &PeerMessage,
+    ) -> Option<Vec<Output>> {
+        if let PeerMessage::WantBodies { points, .. } = message {
             return points
                 .iter()
                 .any(|point| self.withheld_blocks.contains(&point.hash))
                 .then(Vec::new);
         }
-        if let Message::WantAncestors { of, .. } = message {
+        if let PeerMessage::WantAncestors { of, .. } = message {
             return self.withheld_blocks.contains(&of.hash).then(Vec::new);
         }
-        let Message::Want(ids) = message else { return None };
+        let PeerMessage::Want(ids) = message else { return None };
         let txs: Vec<Tx> = ids.iter().filter_map(|id| self.half_served.get(id)).cloned().collect();
         let (peers, _) = split_peers(vec![peer]);
         if txs.is_empty() || peers.is_empty() {
             return None;
         }
-        Some(vec![Output::Send { peers, message: Rc::new(Message::Messages(txs)) }])
+        Some(vec![Output::Send { peers, message: Rc::new(PeerMessage::Messages(txs)) }])
     }
 
     /// Keeps a block of the node until its proposal comes.
@@ -161,13 +165,13 @@ impl ByzantineProposer {
     pub(crate) fn tamper(
         &mut self,
         peers: &[PeerId],
-        message: &Message,
+        message: &PeerMessage,
         view: &HostView,
         out: &mut Vec<Output>,
     ) -> bool {
         let own = self.key.public();
         let halves = <[_; 2]>::from(split_peers(peers.to_vec()));
-        if let Message::Vote(vote) = message {
+        if let PeerMessage::Vote(vote) = message {
             if vote.voter != own || vote.step != Step::Prepare {
                 return false;
             }
@@ -177,11 +181,11 @@ impl ByzantineProposer {
             for (peers, offer) in halves.iter().zip(offers) {
                 let value = offer.checkpoint.as_ref().map(Checkpoint::id);
                 let vote = self.sign((vote.index, vote.view, vote.step), value, view);
-                send(out, peers, Rc::new(Message::Vote(vote)));
+                send(out, peers, Rc::new(PeerMessage::Vote(vote)));
             }
             return true;
         }
-        let Message::Proposal(proposal) = message else { return false };
+        let PeerMessage::Proposal(proposal) = message else { return false };
         let block = self.held_back.take();
         let block = block.filter(|block| block.header.point() == proposal.checkpoint.point());
         let at = (proposal.vote.index, proposal.vote.view);
@@ -359,10 +363,10 @@ impl ByzantineProposer {
         offer
     }
 
-    fn propose(&self, checkpoint: Checkpoint, number: u32, view: &HostView) -> Rc<Message> {
+    fn propose(&self, checkpoint: Checkpoint, number: u32, view: &HostView) -> Rc<PeerMessage> {
         let position = (checkpoint.index, number, Step::Propose);
         let vote = self.sign(position, Some(checkpoint.id()), view);
-        Rc::new(Message::Proposal(Box::new(Proposal { vote, checkpoint, prepared: None })))
+        Rc::new(PeerMessage::Proposal(Box::new(Proposal { vote, checkpoint, prepared: None })))
     }
 
     fn sign(&self, position: (u64, u32, Step), value: Option<Hash>, view: &HostView) -> Vote {
@@ -373,7 +377,7 @@ impl ByzantineProposer {
 }
 
 /// Adds a send to `out`, unless there is nobody to send to.
-fn send(out: &mut Vec<Output>, peers: &[PeerId], message: Rc<Message>) {
+fn send(out: &mut Vec<Output>, peers: &[PeerId], message: Rc<PeerMessage>) {
     if !peers.is_empty() {
         out.push(Output::Send { peers: peers.to_vec(), message });
     }
@@ -391,7 +395,7 @@ fn sign_block(
     Block { header, messages }
 }
 
-fn announcement(block: &Block) -> Rc<Message> {
+fn announcement(block: &Block) -> Rc<PeerMessage> {
     let ids = block.messages.iter().map(Tx::id).collect();
-    Rc::new(Message::NewBlock { header: block.header.clone(), ids })
+    Rc::new(PeerMessage::NewBlock { header: block.header.clone(), ids })
 }

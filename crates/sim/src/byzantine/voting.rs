@@ -9,7 +9,7 @@ use hypernode_core::contract::tables::{self, MainRecord, Table};
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::SecretKey;
-use hypernode_core::types::message::{Message, VOTES_MAX};
+use hypernode_core::types::message::{PeerMessage, VOTES_MAX};
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::seal::{Proposal, Step, Vote};
 
@@ -79,9 +79,9 @@ impl ByzantineVoter {
 
     /// Whether a message must be kept from the node. The node would stop if it saw a signature of
     /// its key that it has not made.
-    pub(crate) fn hides_from_node(&self, message: &Message) -> bool {
+    pub(crate) fn hides_from_node(&self, message: &PeerMessage) -> bool {
         let own = self.key.public();
-        matches!(message, Message::NewBlock { header, .. } if header.header.forger == own)
+        matches!(message, PeerMessage::NewBlock { header, .. } if header.header.forger == own)
             || message.votes().iter().any(|vote| vote.voter == own)
     }
 
@@ -90,7 +90,7 @@ impl ByzantineVoter {
     pub(crate) fn echo_votes(
         &mut self,
         peer: PeerId,
-        message: &Message,
+        message: &PeerMessage,
         view: &HostView,
     ) -> Vec<Output> {
         let mut said = message.votes().to_vec();
@@ -112,7 +112,7 @@ impl ByzantineVoter {
         if votes.is_empty() {
             return Vec::new();
         }
-        vec![Output::Send { peers: vec![peer], message: Rc::new(Message::Votes(votes)) }]
+        vec![Output::Send { peers: vec![peer], message: Rc::new(PeerMessage::Votes(votes)) }]
     }
 
     /// Returns what this voter sends in its coalition's newest fork attack.
@@ -124,11 +124,11 @@ impl ByzantineVoter {
     pub(crate) fn tamper(
         &mut self,
         peers: Vec<PeerId>,
-        message: Rc<Message>,
+        message: Rc<PeerMessage>,
         view: &HostView,
     ) -> Vec<TimedSend> {
         let now = view.time;
-        if let Message::Proposal(proposal) = &*message {
+        if let PeerMessage::Proposal(proposal) = &*message {
             let own = proposal.vote.voter == self.key.public();
             if own
                 && proposal.prepared.is_none()
@@ -144,25 +144,27 @@ impl ByzantineVoter {
         let own = self.key.public();
         if self.coalition.has_hidden_block() {
             // Make each view fail until a member of the coalition is the proposer.
-            let Message::Vote(vote) = &*message else { return Vec::new() };
+            let PeerMessage::Vote(vote) = &*message else { return Vec::new() };
             let nil = self.sign((vote.index, vote.view, vote.step), None, view);
-            let message = if vote.voter == own { Rc::new(Message::Vote(nil)) } else { message };
+            let message = if vote.voter == own { Rc::new(PeerMessage::Vote(nil)) } else { message };
             return vec![(now, peers, message)];
         }
         if strategy == Strategy::Silent {
             return Vec::new();
         }
         match (&*message, strategy) {
-            (Message::Vote(vote), _) if vote.voter == own => {
+            (PeerMessage::Vote(vote), _) if vote.voter == own => {
                 self.tamper_with_vote(strategy, peers, vote, view)
             }
-            (Message::Proposal(proposal), Strategy::TwoValues) if proposal.vote.voter == own => {
+            (PeerMessage::Proposal(proposal), Strategy::TwoValues)
+                if proposal.vote.voter == own =>
+            {
                 let (one, two) = split_peers(peers.clone());
                 let other =
                     self.conflicting_proposal(proposal, view).map_or(message.clone(), Rc::new);
                 vec![(now, one, message.clone()), (now, two, other)]
             }
-            (Message::Proposal(_), Strategy::Withhold) if self.rng.one_in(2) => Vec::new(),
+            (PeerMessage::Proposal(_), Strategy::Withhold) if self.rng.one_in(2) => Vec::new(),
             _ => vec![(now, peers, message.clone())],
         }
     }
@@ -176,16 +178,16 @@ impl ByzantineVoter {
     ) -> Vec<TimedSend> {
         let now = view.time;
         let step = (vote.index, vote.view, vote.step);
-        let message = Rc::new(Message::Vote(*vote));
+        let message = Rc::new(PeerMessage::Vote(*vote));
         match strategy {
             Strategy::TwoVotes => {
                 let (one, two) = split_peers(peers);
                 let value = self.conflicting_value(vote);
-                let other = Rc::new(Message::Vote(self.sign(step, value, view)));
+                let other = Rc::new(PeerMessage::Vote(self.sign(step, value, view)));
                 vec![(now, one, message), (now, two, other)]
             }
             Strategy::InvalidVotes => {
-                let invalid_vote = Rc::new(Message::Vote(self.invalid_vote(vote, view)));
+                let invalid_vote = Rc::new(PeerMessage::Vote(self.invalid_vote(vote, view)));
                 vec![(now, peers.clone(), message), (now, peers, invalid_vote)]
             }
             Strategy::Withhold => match self.rng.below(3) {
@@ -236,7 +238,11 @@ impl ByzantineVoter {
 
     /// Returns a conflicting proposal for the same view: of a quick seal, of the parent block, or
     /// with a wrong state.
-    fn conflicting_proposal(&mut self, proposal: &Proposal, view: &HostView) -> Option<Message> {
+    fn conflicting_proposal(
+        &mut self,
+        proposal: &Proposal,
+        view: &HostView,
+    ) -> Option<PeerMessage> {
         let checkpoint = proposal.checkpoint;
         let below = view.oracle.get(&checkpoint.block)?.previous;
         if let Some(quick) = self.random_quick_seal(&checkpoint, view) {
@@ -273,7 +279,7 @@ impl ByzantineVoter {
     /// If the node proposes a prepared checkpoint again although a later round has finished,
     /// returns a proposal of that later round. It is valid, but voters that are locked on the old
     /// checkpoint must refuse it.
-    fn propose_against_locks(&self, proposal: &Proposal, view: &HostView) -> Option<Message> {
+    fn propose_against_locks(&self, proposal: &Proposal, view: &HostView) -> Option<PeerMessage> {
         let old = proposal.prepared.as_ref()?.checkpoint;
         let tip: MainRecord = tables::parse(view.disk.rows(Table::Main).last()?.1)?;
         let clock = view.participants.network.clock;
@@ -294,10 +300,10 @@ impl ByzantineVoter {
         proposal: &Proposal,
         checkpoint: Checkpoint,
         view: &HostView,
-    ) -> Message {
+    ) -> PeerMessage {
         let step = (proposal.vote.index, proposal.vote.view, Step::Propose);
         let vote = self.sign(step, Some(checkpoint.id()), view);
-        Message::Proposal(Box::new(Proposal { vote, checkpoint, prepared: None }))
+        PeerMessage::Proposal(Box::new(Proposal { vote, checkpoint, prepared: None }))
     }
 }
 
@@ -306,6 +312,6 @@ pub(super) fn split_peers(peers: Vec<PeerId>) -> (Vec<PeerId>, Vec<PeerId>) {
     peers.into_iter().partition(|peer| (peer.0 >> 1) % 2 == 0)
 }
 
-pub(super) fn is_voting_message(message: &Message) -> bool {
+pub(super) fn is_voting_message(message: &PeerMessage) -> bool {
     VOTING_FRAME_KINDS.contains(&message.kind())
 }

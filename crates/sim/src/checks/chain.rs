@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hypernode_core::contract::tables::{self, Reader};
+use hypernode_core::contract::tables::{self, DbView};
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::clock::{Height, Round};
 use hypernode_core::types::hash::BlockHash;

@@ -2,35 +2,35 @@
 //! (`docs/protocol/13-storage.md`).
 
 use hypernode_core::contract::event::{Answer, Output};
-use hypernode_core::contract::tables::{Reader, Table};
-use hypernode_core::types::message::Message;
+use hypernode_core::contract::tables::{DbView, Table};
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::tx::{Body, Tx};
 
 use super::InvariantChecker;
 use crate::host::Host;
 
 impl InvariantChecker {
-    /// Checks an effect that a host is about to carry out.
+    /// Checks an output that a host is about to carry out.
     pub(crate) fn check_flushed_before(
         &mut self,
         time: u64,
         index: usize,
         host: &Host,
-        effect: &Output,
+        output: &Output,
     ) {
         if !host.honest || host.disk.unflushed_count() == 0 {
             return;
         }
 
-        if let Output::Send { message, .. } = effect
-            && let Message::Messages(list) = &**message
+        if let Output::Send { message, .. } = output
+            && let PeerMessage::Messages(list) = &**message
         {
             self.check_records_flushed(time, index, host, list);
         }
 
-        let what = if matches!(effect, Output::Guard(_)) {
+        let what = if matches!(output, Output::Guard(_)) {
             "signs"
-        } else if matches!(effect, Output::Reply { answer, .. } if is_acknowledgement(answer)) {
+        } else if matches!(output, Output::Reply { answer, .. } if is_acknowledgement(answer)) {
             "acknowledges"
         } else {
             return;

@@ -28,17 +28,17 @@ const SINGLE_STEP_FROM_VIEW: u32 = 3;
 const AHEAD_MS_MAX: u64 = 2_000;
 
 impl InvariantChecker {
-    /// If `effects` sign a prepare, records whether it matches the host's chain as it will be after
-    /// these effects. This must be done in advance: the vote is guarded before the chain is
+    /// If `outputs` sign a prepare, records whether it matches the host's chain as it will be after
+    /// these outputs. This must be done in advance: the vote is guarded before the chain is
     /// written, and the host may crash in between.
     pub(crate) fn check_prepare<'a>(
         &mut self,
         time: u64,
         host: &Host,
-        mut effects: impl Iterator<Item = &'a Output> + Clone,
+        mut outputs: impl Iterator<Item = &'a Output> + Clone,
     ) {
-        let guard = effects.clone().find_map(|effect| {
-            if let Output::Guard(SignRecord::Vote(vote)) = effect { Some(vote) } else { None }
+        let guard = outputs.clone().find_map(|output| {
+            if let Output::Guard(SignRecord::Vote(vote)) = output { Some(vote) } else { None }
         });
         let Some(record) = guard else { return };
         if record.step != Step::Prepare || !host.honest {
@@ -50,8 +50,8 @@ impl InvariantChecker {
         if self.votes.in_sign_state.contains_key(&position) {
             return;
         }
-        let batch = effects.find_map(|effect| {
-            let Output::Persist(batch) = effect else { return None };
+        let batch = outputs.find_map(|output| {
+            let Output::Persist(batch) = output else { return None };
             Some(batch)
         });
         let tips = self.voting_tips(host, batch);
@@ -265,8 +265,8 @@ mod tests {
         world.checks.votes.valid_prepares.get(&position).copied()
     }
 
-    fn check_prepare(world: &mut World, effects: &[Output]) {
-        world.checks.check_prepare(world.now, &world.hosts[0], effects.iter());
+    fn check_prepare(world: &mut World, outputs: &[Output]) {
+        world.checks.check_prepare(world.now, &world.hosts[0], outputs.iter());
     }
 
     #[test]
@@ -278,8 +278,8 @@ mod tests {
         let tip = world.checks.tips[0];
         let chain = world.checks.oracle.chain(&tip.hash);
         let below = chain[chain.len() - 2].point;
-        let (early, effect) = prepare(&mut world, 0, &tip);
-        check_prepare(&mut world, &[effect]);
+        let (early, output) = prepare(&mut world, 0, &tip);
+        check_prepare(&mut world, &[output]);
         assert_eq!(is_good(&world, &early), Some(false), "its round is not finished");
         world.now = end + 1_000;
         let (last, of_last) = prepare(&mut world, 1, &tip);

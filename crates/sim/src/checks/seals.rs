@@ -7,7 +7,7 @@ use hypernode_core::contract::pruned::{self, Floor};
 use hypernode_core::contract::snapshot::snapshots;
 use hypernode_core::contract::tables::{self, Batch, MainRecord, StoredSeal, Table};
 use hypernode_core::finality::halt::{HaltReason, HaltRecord};
-use hypernode_core::retention::policy::Room;
+use hypernode_core::retention::policy::DiskPressure;
 use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::evidence::Evidence;
@@ -281,7 +281,7 @@ impl InvariantChecker {
         let may_go = chained.is_some_and(|block| {
             block.records.iter().all(|record| record.is_program_call && is_covered)
         });
-        let is_evicted = host.retention.room != Room::Ample
+        let is_evicted = host.retention.room != DiskPressure::Ample
             && pruned::records_evicted_below(&host.disk).is_some_and(|below| height < below.0);
         if value.is_none() && is_below && (may_go || is_evicted) {
             return;

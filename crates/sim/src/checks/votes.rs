@@ -11,7 +11,7 @@ use hypernode_core::types::checkpoint::{Checkpoint, Voter};
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::network::Source;
 use hypernode_core::types::seal::{Proposal, Quorum, Step, Vote};
 use hypernode_core::types::sign::VoteRecord;
@@ -91,8 +91,8 @@ impl InvariantChecker {
     }
 
     /// Counts a forged or mistimed vote that a Byzantine host has sent to an honest one.
-    pub(crate) fn on_byzantine_message(&mut self, message: &Message) {
-        let Message::Vote(vote) = message else { return };
+    pub(crate) fn on_byzantine_message(&mut self, message: &PeerMessage) {
+        let PeerMessage::Vote(vote) = message else { return };
         if !self.has_valid_signature(vote) {
             self.byzantine_votes.misnamed += 1;
         }
@@ -197,11 +197,11 @@ impl InvariantChecker {
         time: u64,
         index: usize,
         hosts: &[Host],
-        message: &Message,
+        message: &PeerMessage,
     ) {
-        if let Message::Proposal(proposal) = message {
+        if let PeerMessage::Proposal(proposal) = message {
             self.on_proposal_sent(time, index, hosts, proposal);
-        } else if let Message::Prepared(quorum) = message {
+        } else if let PeerMessage::Prepared(quorum) = message {
             self.on_quorum_sent(time, index, hosts, quorum);
         } else {
             message.votes().iter().for_each(|vote| self.on_vote_sent(time, index, hosts, vote));

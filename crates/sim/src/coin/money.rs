@@ -7,7 +7,7 @@ use hypernode_core::coin::registry::leavers::{self, Period};
 use hypernode_core::contract::pruned::Floor;
 use hypernode_core::contract::tables;
 use hypernode_core::rules::figures::Figures;
-use hypernode_core::rules::quorum::is_two_thirds;
+use hypernode_core::rules::quorum::exceeds_two_thirds;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::pow::PowAddress;
 
@@ -120,7 +120,7 @@ fn has_running_quorum(seal: &ValidSeal) -> bool {
             running_weight += u64::from(entry.weight);
         }
     }
-    running >= 4 && is_two_thirds(running_weight, heard_weight)
+    running >= 4 && exceeds_two_thirds(running_weight, heard_weight)
 }
 
 /// The round seals that all running honest hosts have adopted, from genesis on.

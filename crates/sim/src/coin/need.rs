@@ -2,7 +2,7 @@
 //! a fault of the node, which a restart by the keepers would hide.
 
 use hypernode_core::contract::tables;
-use hypernode_core::rules::quorum::is_two_thirds;
+use hypernode_core::rules::quorum::exceeds_two_thirds;
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::sign::Lock;
 
@@ -52,7 +52,7 @@ pub(super) fn is_restart_needed(world: &World, attendance: &Attendance, host: us
             able_weight += u64::from(voter.weight);
         }
     }
-    !is_two_thirds(able_weight, all_weight)
+    !exceeds_two_thirds(able_weight, all_weight)
 }
 
 /// Whether a host has this seal, and nothing that it has signed binds it to what is lost.

@@ -2,7 +2,7 @@
 //! (`docs/protocol.md` §2). Some hosts may still have the old file. A later block is validated by
 //! the file that its forger had, which the seals named by its chain reveal.
 
-use hypernode_core::rules::sealed::Heard;
+use hypernode_core::rules::sealed::SeenMember;
 use hypernode_core::types::checkpoint::{Checkpoint, Voter};
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::hash::BlockHash;
@@ -43,7 +43,7 @@ impl Oracle {
         let point = chain.last()?.point;
         let last = seals.last()?.state.clone();
         let mut state = self.compute_state(&block, &before, None)?;
-        let heard = voters.iter().map(|&Voter { public_key, .. }| Heard {
+        let heard = voters.iter().map(|&Voter { public_key, .. }| SeenMember {
             address: self.network.address_of(&public_key),
             public_key,
             last_round: round,

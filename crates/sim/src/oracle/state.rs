@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
-use hypernode_core::rules::sealed::{Commitment, Heard, Penalty, SealedState};
+use hypernode_core::rules::sealed::{Commitment, Penalty, SealedState, SeenMember};
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::{Checkpoint, Registered, Voter};
 use hypernode_core::types::clock::Round;
@@ -149,7 +149,7 @@ fn members_heard_since(
     chain: &[&CheckedBlock],
     listed: Option<(Round, &[Voter])>,
     since: Round,
-) -> BTreeMap<Address, Heard> {
+) -> BTreeMap<Address, SeenMember> {
     let founders = network.founders.iter().map(|founder| founder.public_key);
     let mut last: BTreeMap<PublicKey, Round> = match listed {
         None => founders.map(|key| (key, genesis_round(network))).collect(),
@@ -162,7 +162,7 @@ fn members_heard_since(
     last.retain(|_, round| *round >= since);
     let heard = last.into_iter().map(|(public_key, last_round)| {
         let address = network.address_of(&public_key);
-        (address, Heard { address, public_key, last_round })
+        (address, SeenMember { address, public_key, last_round })
     });
     heard.collect()
 }
@@ -212,7 +212,7 @@ fn next_voters(
     registry: &[Registered],
     chain: &[&CheckedBlock],
     seals: &[&ValidSeal],
-    heard: &BTreeMap<Address, Heard>,
+    heard: &BTreeMap<Address, SeenMember>,
 ) -> Vec<Voter> {
     let known = registry.iter().filter_map(|entry| {
         let public_key = heard.get(&entry.address)?.public_key;

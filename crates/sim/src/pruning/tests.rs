@@ -12,7 +12,7 @@ use hypernode_core::types::clock::Round;
 use hypernode_core::types::codec;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::message::past::{PastAnswer, PastQuestion};
-use hypernode_core::types::message::{ByeReason, Message};
+use hypernode_core::types::message::{ByeReason, PeerMessage};
 use hypernode_core::types::seal::{Quorum, Step, Vote};
 
 use super::*;
@@ -33,11 +33,11 @@ type Notes = Rc<RefCell<Vec<(usize, Note)>>>;
 struct Liar<F>(F);
 
 impl<F: FnMut(&PastQuestion, &mut PastAnswer, &ScriptContext)> Script for Liar<F> {
-    fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
-        let Some((_, Message::WantPast { question, .. })) = context.received else { return };
-        for effect in effects.iter_mut() {
-            if let Output::Send { message, .. } = effect
-                && let Message::Past { answer, .. } = Rc::make_mut(message)
+    fn tamper(&mut self, outputs: &mut Vec<Output>, context: &ScriptContext) {
+        let Some((_, PeerMessage::WantPast { question, .. })) = context.received else { return };
+        for output in outputs.iter_mut() {
+            if let Output::Send { message, .. } = output
+                && let PeerMessage::Past { answer, .. } = Rc::make_mut(message)
             {
                 self.0(question, answer, context);
             }
@@ -53,8 +53,8 @@ fn pruned_network(mut each_round: impl FnMut(&mut World, u64)) -> (World, Notes)
     let (mut world, notes) = (honest_network("pruned", &spec), Notes::default());
     let taken = notes.clone();
     world.event_observer = Some(Box::new(move |seen| {
-        let note = |effect: &Output| {
-            if let Output::Note(it) = effect { Some((seen.host, it.clone())) } else { None }
+        let note = |output: &Output| {
+            if let Output::Note(it) = output { Some((seen.host, it.clone())) } else { None }
         };
         taken.borrow_mut().extend(seen.outputs.iter().filter_map(note));
     }));

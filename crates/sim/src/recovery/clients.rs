@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Answer, Output, Request, WriteOrder};
+use hypernode_core::contract::event::{Answer, Output, Request, WriteRequest};
 
 use crate::world::World;
 
@@ -26,8 +26,8 @@ impl Clients {
         let progress = Rc::new(RefCell::new(vec![Progress::MustWrite; world.hosts.len()]));
         let shared = progress.clone();
         world.event_observer = Some(Box::new(move |event| {
-            for effect in event.outputs {
-                if let Output::Reply { answer: Answer::Fresh(height), .. } = effect {
+            for output in event.outputs {
+                if let Output::Reply { answer: Answer::Fresh(height), .. } = output {
                     shared.borrow_mut()[event.host] =
                         if height.is_some() { Progress::Served } else { Progress::MustRead };
                 }
@@ -58,7 +58,7 @@ impl Clients {
             Progress::MustWrite => {
                 let content = format!("host {host} at {}", world.now);
                 let order =
-                    WriteOrder { topic: "sim".to_owned(), content, number: None, key: None };
+                    WriteRequest { topic: "sim".to_owned(), content, number: None, key: None };
                 let answer = world.request_blocking(host, Request::Write(Box::new(order)));
                 if let Some(Answer::Written(Ok(number))) = answer {
                     self.set_progress(host, Progress::Writing(number));

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use hypernode_core::contract::event::{Answer, IdempotencyKey, Request, WriteOrder, WriteRefusal};
+use hypernode_core::contract::event::{
+    Answer, IdempotencyKey, Request, WriteRefusal, WriteRequest,
+};
 use hypernode_core::types::clock::{Round, Timestamp};
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::rng::Rng;
@@ -25,7 +27,7 @@ pub(super) struct Clients {
 
 struct Write {
     host: usize,
-    order: WriteOrder,
+    order: WriteRequest,
     /// Whether this is an expiring write, as the store makes them. It is submitted only once.
     is_store_call: bool,
     /// When the host first accepted the write, by its own clock.
@@ -57,7 +59,7 @@ impl Clients {
             let kind =
                 if is_store_call { IdempotencyKey::expiring } else { IdempotencyKey::Lasting };
             let key = Some(kind(hash("key", &[&id.to_be_bytes()])));
-            let order = WriteOrder { topic: "sim".to_owned(), content, number: None, key };
+            let order = WriteRequest { topic: "sim".to_owned(), content, number: None, key };
             let mut write = Write {
                 host,
                 order,

@@ -86,8 +86,8 @@ fn final_write_outlives_a_power_cut_of_all_and_no_fresh_read_denies_it() {
     }
     let seen = lowest_fresh.clone();
     world.event_observer = Some(Box::new(move |event| {
-        for effect in event.outputs {
-            if let Output::Reply { answer: Answer::Fresh(Some(height)), .. } = effect {
+        for output in event.outputs {
+            if let Output::Reply { answer: Answer::Fresh(Some(height)), .. } = output {
                 seen.set(seen.get().or(Some(*height)));
             }
         }
@@ -116,7 +116,7 @@ fn power_cuts_during_writes_lose_and_repeat_nothing_acknowledged() {
             for _ in 0..=rng.below(NODES as u64) {
                 let crash = ScheduledCrash {
                     trigger: CrashTrigger::Any,
-                    effects_left: rng.below(80),
+                    outputs_left: rng.below(80),
                     until: world.now + 5_000,
                     down_ms: 100 + rng.below(3_000),
                     power: !rng.one_in(4),

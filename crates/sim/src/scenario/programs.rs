@@ -5,16 +5,16 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Answer, Output, PeerId, Request, WriteOrder};
+use hypernode_core::contract::event::{Answer, Output, PeerId, Request, WriteRequest};
 use hypernode_core::contract::pruned;
 use hypernode_core::contract::snapshot::{self, Snapshot};
-use hypernode_core::contract::status::FreshReadFailure;
+use hypernode_core::contract::status::FreshReadError;
 use hypernode_core::contract::tables::Table;
 use hypernode_core::retention::import::ImportError;
 use hypernode_core::retention::policy::Keep;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::hash::Hash;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::message::past::PastAnswer;
 use hypernode_core::types::message::space::SpaceMessage;
 
@@ -28,12 +28,12 @@ use crate::script::{Script, ScriptContext};
 use crate::world::World;
 
 /// Changes each message that its host sends.
-struct Liar(fn(&mut Message));
+struct Liar(fn(&mut PeerMessage));
 
 impl Script for Liar {
-    fn tamper(&mut self, effects: &mut Vec<Output>, _: &ScriptContext) {
-        for effect in effects.iter_mut() {
-            if let Output::Send { message, .. } = effect {
+    fn tamper(&mut self, outputs: &mut Vec<Output>, _: &ScriptContext) {
+        for output in outputs.iter_mut() {
+            if let Output::Send { message, .. } = output {
                 self.0(Rc::make_mut(message));
             }
         }
@@ -49,9 +49,9 @@ fn try_fresh_read(world: &mut World, host: usize) -> (Option<Height>, bool) {
     let seen = Rc::new(RefCell::new((None, false)));
     let noted = seen.clone();
     world.event_observer = Some(Box::new(move |event| {
-        for effect in event.outputs {
-            noted.borrow_mut().1 |= matches!(effect, Output::Persist(_) | Output::Guard(_));
-            if let Output::Reply { answer: Answer::Fresh(height), .. } = effect {
+        for output in event.outputs {
+            noted.borrow_mut().1 |= matches!(output, Output::Persist(_) | Output::Guard(_));
+            if let Output::Reply { answer: Answer::Fresh(height), .. } = output {
                 noted.borrow_mut().0 = Some(*height);
             }
         }
@@ -64,13 +64,13 @@ fn try_fresh_read(world: &mut World, host: usize) -> (Option<Height>, bool) {
 
 #[test]
 fn fresh_read_sees_what_is_final_elsewhere_although_a_voter_lies() {
-    let too_low: fn(&mut Message) = |message| {
-        if let Message::Space(SpaceMessage::Index { index, .. }) = message {
+    let too_low: fn(&mut PeerMessage) = |message| {
+        if let PeerMessage::Space(SpaceMessage::Index { index, .. }) = message {
             *index = 0;
         }
     };
-    let too_high: fn(&mut Message) = |message| {
-        if let Message::Space(SpaceMessage::Index { index, .. }) = message {
+    let too_high: fn(&mut PeerMessage) = |message| {
+        if let PeerMessage::Space(SpaceMessage::Index { index, .. }) = message {
             *index = u64::MAX;
         }
     };
@@ -103,9 +103,9 @@ struct DeafHost {
 }
 
 impl Script for DeafHost {
-    fn hides(&mut self, _: PeerId, message: &Message, _: &ScriptContext) -> bool {
+    fn hides(&mut self, _: PeerId, message: &PeerMessage, _: &ScriptContext) -> bool {
         !message.votes().is_empty()
-            || self.ignores_seals && matches!(message, Message::Seals { .. })
+            || self.ignores_seals && matches!(message, PeerMessage::Seals { .. })
     }
 }
 
@@ -118,7 +118,7 @@ fn fresh_read_writes_nothing_and_fails_without_a_quorum() {
     assert_eq!((try_fresh_read(&mut world, 0).0, try_fresh_read(&mut world, 4).0), (None, None));
 }
 
-fn read_failure(world: &World, host: usize) -> FreshReadFailure {
+fn read_failure(world: &World, host: usize) -> FreshReadError {
     let host = &world.hosts[host];
     host.node().unwrap().fresh_read_failure(host.clock.now(world.now))
 }
@@ -129,10 +129,10 @@ fn read_is_never_told_to_write_while_the_voters_are_off() {
     (3..NODES).for_each(|host| world.switch_off(host));
     for _ in 0..60 {
         assert_eq!(try_fresh_read(&mut world, 0).0, None);
-        assert_ne!(read_failure(&world, 0), FreshReadFailure::NotConnected);
+        assert_ne!(read_failure(&world, 0), FreshReadError::NotConnected);
         world.run_until(world.now + 10_000);
     }
-    assert_eq!(read_failure(&world, 0), FreshReadFailure::VotersAway);
+    assert_eq!(read_failure(&world, 0), FreshReadError::VotersAway);
 }
 
 #[test]
@@ -145,10 +145,10 @@ fn read_is_not_told_to_write_when_two_voters_with_one_address_stop() {
         world.restart(host, 1_000);
     }
     world.run_until(world.now + 10 * 60_000);
-    assert_eq!(read_failure(&world, 0), FreshReadFailure::NoAnswer, "all are connected");
+    assert_eq!(read_failure(&world, 0), FreshReadError::NoAnswer, "all are connected");
     (3..NODES).for_each(|host| world.stop(host));
     world.run_until(world.now + 1_000);
-    assert_eq!(read_failure(&world, 0), FreshReadFailure::Connecting);
+    assert_eq!(read_failure(&world, 0), FreshReadError::Connecting);
 }
 
 #[test]
@@ -156,11 +156,11 @@ fn read_in_a_large_network_is_told_to_write() {
     let mut world = honest_network("large", &NetworkSpec::new(48));
     run_to(&mut world, 4);
     assert_eq!(try_fresh_read(&mut world, 7).0, None);
-    assert_eq!(read_failure(&world, 7), FreshReadFailure::NotConnected);
+    assert_eq!(read_failure(&world, 7), FreshReadError::NotConnected);
 }
 
 fn write_record(world: &mut World, host: usize, topic: &str, content: String) {
-    let order = WriteOrder { topic: topic.to_owned(), content, number: None, key: None };
+    let order = WriteRequest { topic: topic.to_owned(), content, number: None, key: None };
     world.send_request(host, world.round().unwrap(), Request::Write(Box::new(order)));
     world.run_until(world.now + 2_000);
 }
@@ -253,8 +253,8 @@ fn record_that_is_left_out_among_gone_calls_is_missed() {
     });
     assert!(errors.any(|error| error == Some(ImportError::Records)));
 
-    let leave_out: fn(&mut Message) = |message| {
-        if let Message::Past { answer, .. } = message
+    let leave_out: fn(&mut PeerMessage) = |message| {
+        if let PeerMessage::Past { answer, .. } = message
             && let PastAnswer::Blocks { blocks, .. } = &mut **answer
         {
             blocks.pop();

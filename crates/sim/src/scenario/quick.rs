@@ -7,7 +7,7 @@ use hypernode_core::contract::event::PeerId;
 use hypernode_core::contract::tables;
 use hypernode_core::report::health::Health;
 use hypernode_core::retention::policy::Keep;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::network::{BEAT_ROUNDS, PACE_MS, Setting};
 use hypernode_core::types::rng::Rng;
 
@@ -233,8 +233,8 @@ fn chain_ends_at_the_bound_until_the_voters_return() {
 struct IgnoresForks;
 
 impl Script for IgnoresForks {
-    fn hides(&mut self, _: PeerId, message: &Message, _: &ScriptContext) -> bool {
-        matches!(message, Message::NewBlock { .. } | Message::Intersect { .. })
+    fn hides(&mut self, _: PeerId, message: &PeerMessage, _: &ScriptContext) -> bool {
+        matches!(message, PeerMessage::NewBlock { .. } | PeerMessage::Intersect { .. })
     }
 }
 

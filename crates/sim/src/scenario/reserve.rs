@@ -5,15 +5,15 @@
 
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{DiskReserve, Input, PeerId, Request, WriteOrder};
+use hypernode_core::contract::event::{DiskReserve, Input, PeerId, Request, WriteRequest};
 use hypernode_core::contract::pruned::{self, Floor};
-use hypernode_core::retention::policy::{Keep, Retention, Room};
+use hypernode_core::retention::policy::{DiskPressure, Keep, Retention};
 use hypernode_core::types::address::Address;
-use hypernode_core::types::cold_key::{self, ColdOrder, Role};
+use hypernode_core::types::cold_key::{self, KeyReplacement, Role};
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::key::SecretKey;
-use hypernode_core::types::message::Message;
-use hypernode_core::types::message::reserve::Refused;
+use hypernode_core::types::message::PeerMessage;
+use hypernode_core::types::message::reserve::RefusedAuthors;
 
 use super::quick::{paced_network, switched_network};
 use super::quiet::{NODES, assert_no_violations};
@@ -101,7 +101,7 @@ fn vote_out(world: &mut World, hosts: std::ops::Range<usize>, member: Address) {
 /// Makes the hog's node forget what the others refuse, like a node that was changed or is too old.
 fn make_writer_ignore_refusals(world: &mut World) {
     for peer in (0..500).map(PeerId) {
-        let message = Rc::new(Message::Reserve(Refused::Nobody));
+        let message = Rc::new(PeerMessage::Reserve(RefusedAuthors::Nobody));
         world.deliver(HEAVY_WRITER, Input::Received { peer, message, bytes: 6 }, 0);
     }
 }
@@ -184,7 +184,7 @@ fn half_of_the_reserve_is_kept_from_all_writers_for_ballots() {
     }
 }
 
-fn restart_with(world: &mut World, host: usize, keep: Keep, room: Room) {
+fn restart_with(world: &mut World, host: usize, keep: Keep, room: DiskPressure) {
     world.hosts[host].retention = Retention { keep, room };
     world.switch_off(host);
     world.start_at(host, world.now + 1_000);
@@ -193,7 +193,7 @@ fn restart_with(world: &mut World, host: usize, keep: Keep, room: Room) {
 
 /// Tells these hosts at the same moment that their disks are outgrown, and lets the hog write on.
 fn outgrow_disks(world: &mut World, hosts: &[usize]) {
-    hosts.iter().for_each(|host| restart_with(world, *host, Keep::Auto, Room::Exhausted));
+    hosts.iter().for_each(|host| restart_with(world, *host, Keep::Auto, DiskPressure::Exhausted));
     hosts.iter().for_each(|host| world.deliver(*host, Input::DiskOutgrown(true), 0));
     flood(world, 8);
 }
@@ -205,11 +205,11 @@ fn has_evicted(world: &World, host: usize) -> bool {
 #[test]
 fn node_without_room_prunes_blocks_of_today_and_keeps_all_records() {
     let mut world = switched_network("prunes", 10, 30, 1_000);
-    (0..NODES).for_each(|host| restart_with(&mut world, host, Keep::Auto, Room::Exhausted));
+    (0..NODES).for_each(|host| restart_with(&mut world, host, Keep::Auto, DiskPressure::Exhausted));
     let height = world.hosts[0].node().unwrap().sealed_height();
     flood(&mut world, 6);
     assert!(Floor::of(&world.hosts[0].disk).height > height);
-    restart_with(&mut world, 0, Keep::Auto, Room::Exhausted);
+    restart_with(&mut world, 0, Keep::Auto, DiskPressure::Exhausted);
     assert!(time_write_seconds(&mut world) <= 3);
     assert_no_violations(world);
 }
@@ -218,14 +218,14 @@ fn node_without_room_prunes_blocks_of_today_and_keeps_all_records() {
 fn one_small_disk_evicts_old_records_goes_on_and_can_fetch_them_back() {
     let mut world = switched_network("small", 10, 30, 1_000);
     outgrow_disks(&mut world, &[0]);
-    restart_with(&mut world, 0, Keep::Auto, Room::Short);
+    restart_with(&mut world, 0, Keep::Auto, DiskPressure::Short);
     assert!(time_write_seconds(&mut world) <= 3);
     assert_eq!(health_reason_codes(&world, 0), ["records_evicted"]);
     // Of five voters, four must have all records.
     outgrow_disks(&mut world, &[1]);
     assert!(!has_evicted(&world, 1));
     world.deliver(1, Input::DiskOutgrown(false), 0);
-    restart_with(&mut world, 0, Keep::All, Room::Ample);
+    restart_with(&mut world, 0, Keep::All, DiskPressure::Ample);
     run_rounds(&mut world, 3);
     assert!(!has_evicted(&world, 0));
     // Sealed blocks come back without the data to undo them, which a replay would look for.
@@ -257,9 +257,9 @@ fn vote_to_drop_a_member_follows_its_seat_to_a_new_key() {
     run_rounds(&mut world, 4);
     vote_out(&mut world, 0..1, former);
     for (number, named) in [(1, &board), (2, &new)] {
-        let content = ColdOrder::sign(Role::Board, number, [&cold, named], &id).to_text();
+        let content = KeyReplacement::sign(Role::Board, number, [&cold, named], &id).to_text();
         let order =
-            WriteOrder { topic: cold_key::TOPIC.to_owned(), content, number: None, key: None };
+            WriteRequest { topic: cold_key::TOPIC.to_owned(), content, number: None, key: None };
         world.send_request(HEAVY_WRITER, world.round().unwrap(), Request::Write(Box::new(order)));
     }
     run_rounds(&mut world, 6);

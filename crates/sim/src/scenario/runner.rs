@@ -13,7 +13,7 @@ use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::clock::{Round, Timestamp};
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::seal::Step;
 
@@ -59,27 +59,27 @@ pub(crate) struct Observations {
 impl Observations {
     fn record(&mut self, seen: &ObservedEvent) {
         if let Input::Received { message, .. } = seen.event {
-            if let Message::Proposal(proposal) = &**message {
+            if let PeerMessage::Proposal(proposal) = &**message {
                 let value = proposal.checkpoint.id();
                 self.proposals.entry(value).or_default().insert(seen.host);
-            } else if let Message::Headers { headers, .. } = &**message {
+            } else if let PeerMessage::Headers { headers, .. } = &**message {
                 if let Some(last) = headers.last() {
                     self.headers.entry(last.hash()).or_default().insert(seen.host);
                 }
-            } else if let Message::NewBlock { header, .. } = &**message {
+            } else if let PeerMessage::NewBlock { header, .. } = &**message {
                 self.announced_to.entry(header.hash()).or_default().insert(seen.host);
             }
         }
-        for effect in seen.outputs {
-            if let Output::Note(note) = effect {
+        for output in seen.outputs {
+            if let Output::Note(note) = output {
                 self.record_note(seen, note);
-            } else if let Output::Send { message, .. } = effect {
+            } else if let Output::Send { message, .. } = output {
                 self.record_votes(seen.host, message);
             }
         }
     }
 
-    fn record_votes(&mut self, host: usize, message: &Message) {
+    fn record_votes(&mut self, host: usize, message: &PeerMessage) {
         let own = message.votes().iter().filter(|vote| vote.voter == self.keys[host]);
         for vote in own.filter(|vote| vote.step == Step::Prepare) {
             let key = (vote.index, vote.view, vote.value);

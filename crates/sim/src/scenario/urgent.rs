@@ -6,9 +6,11 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Answer, Output, PeerId, Request, WriteOrder, WriteRefusal};
+use hypernode_core::contract::event::{
+    Answer, Output, PeerId, Request, WriteRefusal, WriteRequest,
+};
 use hypernode_core::types::codec;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 
 use super::quick::{final_record_count, switched_network, time_write_ms};
 use super::quiet::{NODES, assert_no_violations};
@@ -38,7 +40,7 @@ fn member_whose_clock_is_behind_refuses_writes_at_once() {
     for _ in 0..3 {
         let topic = "sim".to_owned();
         let content = "late".to_owned();
-        let order = WriteOrder { topic, content, number: None, key: None };
+        let order = WriteRequest { topic, content, number: None, key: None };
         let answer = world.request_blocking(0, Request::Write(Box::new(order)));
         assert_eq!(answer, Some(Answer::Written(Err(WriteRefusal::NotReady))));
         world.run_until(world.now + 15_000);
@@ -74,13 +76,13 @@ fn large_records_cross_no_relayed_connection() {
 /// If an output sends whole messages, to whom, and how many bytes.
 fn sent_messages(output: &Output) -> Option<(&[PeerId], usize)> {
     if let Output::Send { peers, message } = output {
-        let Message::Records(list) = &**message else { return None };
+        let PeerMessage::Records(list) = &**message else { return None };
         return Some((peers, codec::encode(list).len()));
     }
     let Output::Send { peers, message } = output else { return None };
     match &**message {
-        Message::Messages(list) => Some((peers, codec::encode(list).len())),
-        Message::Bodies { bodies, .. } => Some((peers, codec::encode(bodies).len())),
+        PeerMessage::Messages(list) => Some((peers, codec::encode(list).len())),
+        PeerMessage::Bodies { bodies, .. } => Some((peers, codec::encode(bodies).len())),
         _ => None,
     }
 }

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use std::rc::Rc;
 
 use hypernode_core::coin::restarts::stored_restarts;
-use hypernode_core::contract::event::{Fault, Input, Output, PeerId};
-use hypernode_core::types::message::{ByeReason, Message};
+use hypernode_core::contract::event::{Blame, Input, Output, PeerId};
+use hypernode_core::types::message::{ByeReason, PeerMessage};
 use hypernode_core::types::seal::Step;
 
 use super::World;
@@ -65,7 +65,7 @@ impl World {
         let lists = host.node().into_iter().flat_map(|node| node.stored_lists()).cloned();
         let lists = lists.map(Box::new).map(Input::TrustList);
         let restarts = stored_restarts(&host.disk).into_iter().map(Box::new).map(Input::Restart);
-        host.way_back = lists.chain(restarts).collect();
+        host.recovery_state = lists.chain(restarts).collect();
         host.last_vote_on_lost_chain = host.disk.signed.vote.map(|vote| vote.index);
         self.replace_database(index);
     }
@@ -101,9 +101,13 @@ impl World {
         if let Some(farewell) = self.hosts[host].node().and_then(|node| node.farewell(now)) {
             self.send(host, &self.net.connections(host), Rc::new(farewell));
         }
-        self.send(host, &self.net.connections(host), Rc::new(Message::Bye(ByeReason::Stopping)));
+        self.send(
+            host,
+            &self.net.connections(host),
+            Rc::new(PeerMessage::Bye(ByeReason::Stopping)),
+        );
         for peer in self.net.connections(host) {
-            self.close(peer, Fault::None);
+            self.close(peer, Blame::None);
         }
         self.kill(host, false);
     }
@@ -145,7 +149,7 @@ impl World {
     }
 
     /// Sends a message from a host to all its peers, bypassing its node.
-    pub(crate) fn broadcast(&mut self, host: usize, message: Message) {
+    pub(crate) fn broadcast(&mut self, host: usize, message: PeerMessage) {
         let peers = self.ready_peers(host);
         self.apply_outputs(host, vec![Output::Send { peers, message: Rc::new(message) }]);
     }
@@ -190,7 +194,7 @@ impl World {
     }
 
     /// Whether a scenario drops this message on the connection `peer`.
-    pub(super) fn should_drop(&mut self, message: &Message, peer: PeerId) -> bool {
+    pub(super) fn should_drop(&mut self, message: &PeerMessage, peer: PeerId) -> bool {
         if self.vote_drop_rules.is_empty() {
             return false;
         }
@@ -221,12 +225,12 @@ fn connection_of(input: &Input) -> Option<PeerId> {
 }
 
 /// Counts the votes in a message that match `loss`, including those in a prepare quorum.
-fn count_matching_votes(message: &Message, loss: &VoteDropRule) -> u64 {
+fn count_matching_votes(message: &PeerMessage, loss: &VoteDropRule) -> u64 {
     let mut quorum = None;
-    if let Message::Prepared(prepared) = message {
+    if let PeerMessage::Prepared(prepared) = message {
         quorum = Some(&**prepared);
     }
-    if let Message::Proposal(proposal) = message {
+    if let PeerMessage::Proposal(proposal) = message {
         quorum = proposal.prepared.as_ref();
     }
     let whole = match quorum {

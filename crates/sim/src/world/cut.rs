@@ -1,7 +1,7 @@
 //! Partitions that begin just when a voting step does, which is the worst moment to lose votes.
 
-use hypernode_core::contract::event::Fault;
-use hypernode_core::types::message::Message;
+use hypernode_core::contract::event::Blame;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::seal::Step;
 
 use super::{Task, World};
@@ -30,8 +30,8 @@ enum CutTrigger {
     Seal,
 }
 
-fn trigger_of(message: &Message) -> Option<CutTrigger> {
-    if let Message::Seals { .. } = message {
+fn trigger_of(message: &PeerMessage) -> Option<CutTrigger> {
+    if let PeerMessage::Seals { .. } = message {
         return Some(CutTrigger::Seal);
     }
     message.votes().first().map(|vote| match vote.step {
@@ -79,7 +79,7 @@ impl World {
 
     /// Partitions the network if a cut waits for this message. Called before and after sending, as
     /// `is_out` says.
-    pub(super) fn trigger_vote_partition(&mut self, message: &Message, is_out: bool) {
+    pub(super) fn trigger_vote_partition(&mut self, message: &PeerMessage, is_out: bool) {
         let Some(trigger) = trigger_of(message) else { return };
         let waiting = self.vote_partitions.iter().position(|cut| {
             cut.until.is_none() && cut.trigger == trigger && cut.starts_after_send == is_out
@@ -102,7 +102,7 @@ impl World {
         for (from, to) in paths.iter().copied() {
             for peer in self.net.ends_on_path(from, to) {
                 self.net.drop_frames(peer);
-                self.queue.add(self.now, Task::ConnectionLost { peer, fault: Fault::None });
+                self.queue.add(self.now, Task::ConnectionLost { peer, fault: Blame::None });
             }
         }
     }

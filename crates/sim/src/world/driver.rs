@@ -1,16 +1,16 @@
-//! The driver of each host: events into its node, and its effects carried out, until a crash. The
+//! The driver of each host: events into its node, and its outputs carried out, until a crash. The
 //! [`Supervisor`] says in which order, and what follows when a barrier fails.
 
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Answer, Fault as PeerFault, Input, Output};
+use hypernode_core::contract::event::{Answer, Blame, Input, Output};
 use hypernode_core::contract::note::Note;
 use hypernode_core::node::supervisor::Supervisor;
 use hypernode_core::node::{Node, Setup};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::endpoint::{Endpoint, Family};
 use hypernode_core::types::hash::hash;
-use hypernode_core::types::message::{ByeReason, Message};
+use hypernode_core::types::message::{ByeReason, PeerMessage};
 use hypernode_core::types::sign::{ProtectionState, SignRecord};
 
 use super::submit::BLOCKING_REQUEST;
@@ -83,7 +83,7 @@ impl World {
                 host.note_restarts();
                 self.checks.on_started(self.now, index, &self.hosts[index]);
                 self.record_member_up(index);
-                for input in self.hosts[index].way_back.clone() {
+                for input in self.hosts[index].recovery_state.clone() {
                     self.deliver(index, input, 0);
                 }
             }
@@ -187,7 +187,7 @@ impl World {
     fn with_votes_unpacked(&self, index: usize, output: Output) -> Output {
         let Output::Send { peers, message } = &output else { return output };
         let Some(votes) = unpack_votes(&self.hosts[index], message) else { return output };
-        Output::Send { peers: peers.clone(), message: Rc::new(Message::Votes(votes)) }
+        Output::Send { peers: peers.clone(), message: Rc::new(PeerMessage::Votes(votes)) }
     }
 
     /// Packed votes one by one, if a wrapper or a script is there to read it.
@@ -198,7 +198,7 @@ impl World {
             return None;
         }
 
-        let message = Rc::new(Message::Votes(unpack_votes(host, message)?));
+        let message = Rc::new(PeerMessage::Votes(unpack_votes(host, message)?));
         Some(Input::Received { peer: *peer, message, bytes: *bytes })
     }
 
@@ -312,7 +312,7 @@ impl World {
             Output::Intake => self.flush_disk(index, COMMIT_FLUSHES)?,
             // A reset follows this goodbye, and a busy peer fails to write before it reads it.
             Output::Send { peers, message }
-                if *message == Message::Bye(ByeReason::Timeout)
+                if *message == PeerMessage::Bye(ByeReason::Timeout)
                     && peers.iter().all(|peer| self.is_remote_host_busy(*peer)) => {}
             Output::Send { peers, message } => self.send(index, &peers, message),
             Output::Dial { endpoint } => self.dial(index, endpoint, false),
@@ -327,7 +327,7 @@ impl World {
             Output::Resolve { name, .. } => {
                 self.queue.add(time + DNS_LOOKUP_MS, Task::Resolved { host: index, name })
             }
-            Output::Close { peer, .. } => self.close(peer, PeerFault::None),
+            Output::Close { peer, .. } => self.close(peer, Blame::None),
             Output::Reply { id: BLOCKING_REQUEST, answer } => self.blocking_answer = Some(answer),
             Output::Reply { id, answer } => {
                 let round = usize::try_from(id.0).ok().and_then(|at| self.request_rounds.get(at));

@@ -1,6 +1,6 @@
 //! Starts and ends the faults of a plan.
 
-use hypernode_core::contract::event::{Fault as PeerFault, PeerId};
+use hypernode_core::contract::event::{Blame, PeerId};
 use hypernode_core::node::Node;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::rng::Rng;
@@ -84,7 +84,7 @@ impl World {
                 // The backlog of a slow link would take days to drain, so such connections are
                 // closed.
                 for peer in self.net.congested_connections(fault.host, self.now) {
-                    self.on_connection_lost(peer, PeerFault::None);
+                    self.on_connection_lost(peer, Blame::None);
                 }
             }
             FaultKind::Partition | FaultKind::OneWay => self.heal_paths(&self.paths_cut_by(&fault)),
@@ -195,8 +195,7 @@ impl World {
             let lose = power || self.rng.one_in(2);
             let told = self.net.close(peer, now, lose);
             let at = if power { now + CUT_TIMEOUT_MS } else { told };
-            self.queue
-                .add(at, Task::ConnectionLost { peer: other_end(peer), fault: PeerFault::None });
+            self.queue.add(at, Task::ConnectionLost { peer: other_end(peer), fault: Blame::None });
         }
         self.end_relayed_connections(index, power);
         if power {
@@ -236,14 +235,14 @@ impl World {
             self.hosts[index].byzantine = Some(wrapper);
             return;
         }
-        let mut effects = Vec::new();
+        let mut outputs = Vec::new();
         if let Some(node) = self.hosts[index].node() {
             let ready = self.ready_peers(index);
-            effects =
+            outputs =
                 wrapper.send_unsolicited(node.status(now).tip.point, ready, &self.host_view(index));
         }
         self.hosts[index].byzantine = Some(wrapper);
-        self.apply_outputs(index, effects);
+        self.apply_outputs(index, outputs);
         self.set_timer(index);
         let slot = self.participants.network.clock.slot_ms;
         let next = self.now + slot / 2 + self.rng.below(slot);
@@ -259,9 +258,9 @@ impl World {
     pub(super) fn send_fork_attack(&mut self, index: usize) {
         let ready = self.ready_peers(index);
         let Some(mut wrapper) = self.hosts[index].byzantine.take() else { return };
-        let effects = wrapper.send_fork_attack(&ready, &self.host_view(index));
+        let outputs = wrapper.send_fork_attack(&ready, &self.host_view(index));
         self.hosts[index].byzantine = Some(wrapper);
-        self.apply_outputs(index, effects);
+        self.apply_outputs(index, outputs);
         self.set_timer(index);
     }
 
@@ -297,7 +296,7 @@ fn draw_crash(fault: &Fault) -> ScheduledCrash {
         trigger: if restore { CrashTrigger::Forging } else { trigger },
         // A backup is restored only after the block was sent. Other crashes come within the event
         // or soon after it.
-        effects_left: if restore { 12 + rng.below(40) } else { rng.below(8) },
+        outputs_left: if restore { 12 + rng.below(40) } else { rng.below(8) },
         until: fault.until,
         down_ms: fault.amount.unsigned_abs(),
         power: rng.one_in(3),

@@ -2,12 +2,12 @@
 
 use std::rc::Rc;
 
-use hypernode_core::contract::discovery::DialFailure;
-use hypernode_core::contract::event::{Fault, Input, PeerId};
+use hypernode_core::contract::discovery::DialError;
+use hypernode_core::contract::event::{Blame, Input, PeerId};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::message::relay::Ticket;
-use hypernode_core::types::message::{FRAME_HEAD, KIND_LATER, Message, body_max};
+use hypernode_core::types::message::{FRAME_HEAD, KIND_LATER, PeerMessage, body_max};
 
 use super::{Task, World};
 use crate::host::{Host, unpack_votes};
@@ -51,7 +51,7 @@ impl World {
                 self.net.draw_latency(index, target) + self.net.draw_latency(target, index);
             if !self.net.is_partitioned(index, target) {
                 if self.hosts[target].node().is_none() {
-                    let task = Task::DialFailed { process, endpoint, why: DialFailure::Refused };
+                    let task = Task::DialFailed { process, endpoint, why: DialError::Refused };
                     return self.queue.add(now + round_trip, task);
                 }
                 let ends = [process, self.current_process(target)];
@@ -66,7 +66,7 @@ impl World {
             let task = Task::PunchFailed { process, endpoint };
             return self.queue.add(now + self.net.dial_timeout_ms(), task);
         }
-        let task = Task::DialFailed { process, endpoint, why: DialFailure::Silent };
+        let task = Task::DialFailed { process, endpoint, why: DialError::Silent };
         self.queue.add(now + self.net.dial_timeout_ms(), task);
     }
 
@@ -104,7 +104,7 @@ impl World {
     fn fail_pending_hole_punch(&mut self, host: usize, endpoint: Endpoint, dialled_by: u64) {
         let Host { incarnation, endpoint: own, .. } = self.hosts[host];
         if self.nat_holes.end_dial(own, endpoint, incarnation, dialled_by) {
-            self.deliver(host, Input::DialFailed { endpoint, why: DialFailure::Silent }, 0);
+            self.deliver(host, Input::DialFailed { endpoint, why: DialError::Silent }, 0);
         }
     }
 
@@ -146,7 +146,7 @@ impl World {
             if let ConnectionOrigin::Dialled(endpoint) | ConnectionOrigin::Punched(endpoint) =
                 origin
             {
-                let event = Input::DialFailed { endpoint, why: DialFailure::Handshake };
+                let event = Input::DialFailed { endpoint, why: DialError::Handshake };
                 self.deliver(self.net.end(peer).host, event, 0);
             }
             return;
@@ -166,7 +166,7 @@ impl World {
         if !self.is_end_alive(peer) {
             return self
                 .queue
-                .add(self.now, Task::ConnectionLost { peer: other_end(peer), fault: Fault::None });
+                .add(self.now, Task::ConnectionLost { peer: other_end(peer), fault: Blame::None });
         }
         self.net.open(peer, self.now);
         self.notify_connected(peer, origin, false);
@@ -221,16 +221,16 @@ impl World {
     }
 
     /// Closes an end whose connection was lost, and notifies its node.
-    pub(super) fn on_connection_lost(&mut self, peer: PeerId, fault: Fault) {
+    pub(super) fn on_connection_lost(&mut self, peer: PeerId, fault: Blame) {
         if !self.net.end(peer).open {
             return;
         }
-        self.close(peer, Fault::None);
+        self.close(peer, Blame::None);
         self.deliver(self.net.end(peer).host, Input::Disconnected { peer, fault }, 0);
     }
 
     /// Closes an end; the other one learns of it.
-    pub(super) fn close(&mut self, peer: PeerId, fault: Fault) {
+    pub(super) fn close(&mut self, peer: PeerId, fault: Blame) {
         if self.net.end(peer).open {
             let at = self.net.close(peer, self.now, false);
             self.queue.add(at, Task::ConnectionLost { peer: other_end(peer), fault });
@@ -242,7 +242,7 @@ impl World {
         for host in 0..self.hosts.len() {
             for peer in self.net.connections(host) {
                 let Some(frames) = self.net.retransmit(peer, self.now) else {
-                    self.on_connection_lost(peer, Fault::None);
+                    self.on_connection_lost(peer, Blame::None);
                     continue;
                 };
                 for frame in &frames {
@@ -255,12 +255,12 @@ impl World {
     /// Ends a connection that is still cut when TCP's timeout expires.
     pub(super) fn time_out(&mut self, peer: PeerId) {
         if self.net.is_cut_either_way(peer) {
-            self.on_connection_lost(peer, Fault::None);
-            self.on_connection_lost(other_end(peer), Fault::None);
+            self.on_connection_lost(peer, Blame::None);
+            self.on_connection_lost(other_end(peer), Blame::None);
         }
     }
 
-    pub(super) fn send(&mut self, index: usize, peers: &[PeerId], message: Rc<Message>) {
+    pub(super) fn send(&mut self, index: usize, peers: &[PeerId], message: Rc<PeerMessage>) {
         let bytes = message.to_frame();
         let frame = self.make_traced_frame(index, peers, message.clone(), &bytes);
         self.checks.on_sent(self.now, index, &self.hosts, &message);
@@ -273,11 +273,11 @@ impl World {
         }
 
         // Packed votes must not get past a fault that loses votes.
-        let unpacked = unpack_votes(&self.hosts[index], &message).map(Message::Votes);
+        let unpacked = unpack_votes(&self.hosts[index], &message).map(PeerMessage::Votes);
         let plain = unpacked.as_ref().unwrap_or(&message);
         self.trigger_vote_partition(&message, false);
         let drops = self.hosts[index].disconnects_after_bodies
-            && matches!(&*message, Message::Bodies { .. });
+            && matches!(&*message, PeerMessage::Bodies { .. });
         for peer in peers.iter().copied() {
             if self.should_drop(plain, peer) || self.is_lost_before_crash(&message) {
                 continue;
@@ -285,7 +285,7 @@ impl World {
             self.traffic[index].sent(&frame);
             self.transmit(peer, &frame);
             if drops {
-                self.queue.add(self.now, Task::ConnectionLost { peer, fault: Fault::None });
+                self.queue.add(self.now, Task::ConnectionLost { peer, fault: Blame::None });
             }
         }
         self.trigger_vote_partition(&message, true);
@@ -297,7 +297,7 @@ impl World {
         &mut self,
         index: usize,
         peers: &[PeerId],
-        message: Rc<Message>,
+        message: Rc<PeerMessage>,
         bytes: &[u8],
     ) -> Frame {
         self.frame_count += 1;
@@ -307,11 +307,12 @@ impl World {
     }
 
     /// Checks that an encoded frame is within its size limit and decodes to the same message.
-    fn check_frame(&mut self, index: usize, message: &Message, bytes: &[u8]) {
+    fn check_frame(&mut self, index: usize, message: &PeerMessage, bytes: &[u8]) {
         let kind = message.kind();
         let body = bytes.get(FRAME_HEAD..).unwrap_or_default();
         let fits = body_max(kind).is_ok_and(|most| body.len() <= most);
-        let same = Message::from_body(kind, body).is_ok_and(|read| read.as_ref() == Some(message));
+        let same =
+            PeerMessage::from_body(kind, body).is_ok_and(|read| read.as_ref() == Some(message));
         if !fits || !same {
             let what = format!("sends a frame of kind {kind} that no peer reads");
             self.checks.blame(self.now, index, what);
@@ -330,10 +331,10 @@ impl World {
             }
             Delivery::Held | Delivery::Dropped => {}
             Delivery::Stuck => {
-                self.queue.add(now, Task::ConnectionLost { peer, fault: Fault::Stuck })
+                self.queue.add(now, Task::ConnectionLost { peer, fault: Blame::Stuck })
             }
             Delivery::Reset => {
-                self.queue.add(now + 1000, Task::ConnectionLost { peer, fault: Fault::None })
+                self.queue.add(now + 1000, Task::ConnectionLost { peer, fault: Blame::None })
             }
         }
     }

@@ -7,7 +7,7 @@ use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::types::checkpoint::registry_digest;
 use hypernode_core::types::codec;
 use hypernode_core::types::hash::{Hash, hash};
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::message::reading::ReadingMessage;
 use hypernode_core::types::network::Source;
 
@@ -84,7 +84,7 @@ impl World {
             let part =
                 ReadingMessage::RegistryPart { digest, entries: entries.clone(), is_last: true };
             for lie in [ReadingMessage::Readings(vec![reading]), part] {
-                let message = Rc::new(Message::Reading(lie));
+                let message = Rc::new(PeerMessage::Reading(lie));
                 outputs.push(Output::Send { peers: vec![peer], message });
             }
         }

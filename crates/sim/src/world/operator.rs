@@ -14,8 +14,8 @@
 
 use std::rc::Rc;
 
-use hypernode_core::contract::tables::{self, Reader, Table};
-use hypernode_core::rules::quorum::is_two_thirds;
+use hypernode_core::contract::tables::{self, DbView, Table};
+use hypernode_core::rules::quorum::exceeds_two_thirds;
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::network::{Listed, Network};
@@ -119,7 +119,8 @@ impl World {
     fn is_lone_founder_bound(&self) -> bool {
         let founders = &self.participants.network.founders;
         let total = founders.iter().map(|founder| u64::from(founder.weight)).sum();
-        let lone = founders.iter().find(|founder| is_two_thirds(u64::from(founder.weight), total));
+        let lone =
+            founders.iter().find(|founder| exceeds_two_thirds(u64::from(founder.weight), total));
         let Some(lone) = lone else { return false };
         let host =
             self.hosts.iter().find(|host| host.honest && host.key.public() == lone.public_key);

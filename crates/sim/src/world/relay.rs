@@ -1,7 +1,7 @@
 //! Relays: a host with an open port joins two connections that show it the same ticket. The result
 //! is one connection of the network, which goes through that host.
 
-use hypernode_core::contract::event::{Fault, PeerId, RELAY_TICKET_LIFETIME_MS};
+use hypernode_core::contract::event::{Blame, PeerId, RELAY_TICKET_LIFETIME_MS};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::relay::Ticket;
@@ -109,6 +109,6 @@ impl World {
         let host = self.net.end(peer).host;
         let is_silent = power || self.net.is_cut(relay, host);
         let delay = if is_silent { CUT_TIMEOUT_MS } else { self.net.draw_latency(relay, host) };
-        self.queue.add(self.now + delay, Task::ConnectionLost { peer, fault: Fault::None });
+        self.queue.add(self.now + delay, Task::ConnectionLost { peer, fault: Blame::None });
     }
 }

@@ -1,6 +1,6 @@
 //! Requests that simulated clients and operators make: test reports, writes and votes.
 
-use hypernode_core::contract::event::{Answer, Input, Request, RequestId, WriteOrder};
+use hypernode_core::contract::event::{Answer, Input, Request, RequestId, WriteRequest};
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::member_test::{Outcome, TestReport, TestRole};
@@ -109,7 +109,7 @@ impl World {
         let id = RequestId(self.request_rounds.len() as u64);
         let content = format!("{:bytes$}", format!("host {host}, text {}", id.0));
         self.write_request_texts.insert(id, content.clone());
-        let order = WriteOrder { topic: "sim".to_owned(), content, number: None, key: None };
+        let order = WriteRequest { topic: "sim".to_owned(), content, number: None, key: None };
         self.send_request(host, round, Request::Write(Box::new(order)));
     }
 

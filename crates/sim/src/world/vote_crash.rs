@@ -2,7 +2,7 @@
 //! region. They forget the votes of all others, so the survivors may be a view ahead of them.
 
 use hypernode_core::contract::note::Note;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::seal::Step;
 
 use super::{Task, World};
@@ -43,14 +43,14 @@ impl World {
     }
 
     /// Whether this is a proposal that gets lost, so that the view of the next crash is reached.
-    pub(super) fn is_lost_before_crash(&self, message: &Message) -> bool {
-        let Message::Proposal(proposal) = message else { return false };
+    pub(super) fn is_lost_before_crash(&self, message: &PeerMessage) -> bool {
+        let PeerMessage::Proposal(proposal) = message else { return false };
         self.vote_crashes.first().is_some_and(|crash| proposal.vote.view < crash.view)
     }
 
     /// Sets the next crash off if it waits for this message.
-    pub(super) fn trigger_crash_by_message(&mut self, message: &Message) {
-        if let Message::Vote(vote) = message {
+    pub(super) fn trigger_crash_by_message(&mut self, message: &PeerMessage) {
+        if let PeerMessage::Vote(vote) = message {
             self.trigger_crash(vote.view, Some(vote.step));
         }
     }
@@ -84,7 +84,7 @@ impl World {
             if rng.below(100) < percent && host.node().is_some() && self.now < fault.until {
                 let crash = ScheduledCrash {
                     trigger: CrashTrigger::Any,
-                    effects_left: 0,
+                    outputs_left: 0,
                     until: fault.until,
                     down_ms,
                     power,

@@ -8,7 +8,7 @@ mod schedule;
 
 use std::rc::Rc;
 
-use hypernode_core::consensus::algorithm::Line;
+use hypernode_core::consensus::algorithm::PaperRule;
 use hypernode_core::consensus::instance::{Instance, Output};
 use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::types::checkpoint::Voter;
@@ -33,7 +33,7 @@ const TIMES_MIN: u64 = 1_000;
 #[derive(Debug, Default)]
 struct Coverage {
     inputs: u64,
-    lines: [u64; Line::ALL.len()],
+    lines: [u64; PaperRule::ALL.len()],
     /// The number of schedules that reached a decision.
     decided: u64,
     third_views: u64,
@@ -52,7 +52,7 @@ fn malachite_gives_the_same_answers() {
         compare(number, &mut coverage);
     }
     println!("{schedules} schedules: {coverage:?}");
-    for (line, times) in Line::ALL.iter().zip(coverage.lines) {
+    for (line, times) in PaperRule::ALL.iter().zip(coverage.lines) {
         println!("{:>16} {times}", format!("{line:?}"));
         assert!(times >= TIMES_MIN * schedules / LARGE, "{line:?}: {times} times");
     }
@@ -118,7 +118,7 @@ fn compare(number: u64, coverage: &mut Coverage) {
 
 impl Coverage {
     fn add(&mut self, instance: &Instance) {
-        for (sum, line) in self.lines.iter_mut().zip(Line::ALL) {
+        for (sum, line) in self.lines.iter_mut().zip(PaperRule::ALL) {
             *sum += u64::from(instance.times(line));
         }
     }

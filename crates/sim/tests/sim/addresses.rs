@@ -3,7 +3,7 @@
 
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::host_port::HostPort;
-use hypernode_core::types::message::{FRAME_HEAD, Message};
+use hypernode_core::types::message::{FRAME_HEAD, PeerMessage};
 use hypernode_core::types::peer_record::{AddressMessage, PortState};
 use hypernode_sim::NetworkKind;
 use hypernode_sim::scenario::Homes;
@@ -173,8 +173,8 @@ fn thousand_addresses_of_a_victim_cause_few_connections() {
         let mut homes = five(kind);
         let victim = |port| Endpoint { ip: [99; 4].into(), port };
         let all_at_once = homes.record(4, (1..=1_000).map(victim).map(HostPort::Ip).collect());
-        let frame = Message::Addresses(AddressMessage::Records(vec![all_at_once])).to_frame();
-        assert!(Message::from_body(frame[0], &frame[FRAME_HEAD..]).is_err());
+        let frame = PeerMessage::Addresses(AddressMessage::Records(vec![all_at_once])).to_frame();
+        assert!(PeerMessage::from_body(frame[0], &frame[FRAME_HEAD..]).is_err());
 
         // Host 4 stays away, so that the others dial it. Host 3 brings its records, and asks for probes
         // of the victim.

@@ -19,10 +19,10 @@ use super::{env_or, seeds_and_kinds};
 #[test]
 fn lock_survives_power_cut_at_every_effect_of_the_commit() {
     let (mut without, mut with, mut all) = (0, 0, 0);
-    for effects_left in 0..12 {
-        let kind = NetworkKind::alternating(effects_left);
-        let it = power(&format!("all {effects_left}"), kind, Cut::All, effects_left);
-        println!("{kind:?} {effects_left} {it:?}");
+    for outputs_left in 0..12 {
+        let kind = NetworkKind::alternating(outputs_left);
+        let it = power(&format!("all {outputs_left}"), kind, Cut::All, outputs_left);
+        println!("{kind:?} {outputs_left} {it:?}");
         assert!(it.violations.is_empty(), "{:?}", it.violations);
         assert!(3 * it.crashed > power::NODES, "the others cannot seal without them");
         assert!(it.locks_kept && it.went_on);
@@ -38,10 +38,10 @@ fn lock_survives_power_cut_at_every_effect_of_the_commit() {
 #[test]
 fn value_locked_by_a_third_is_sealed_although_chain_has_grown() {
     let mut locked = 0;
-    for effects_left in 0..8 {
-        let kind = NetworkKind::alternating(effects_left);
-        let it = power(&format!("third {effects_left}"), kind, Cut::Third, effects_left);
-        println!("{kind:?} {effects_left} {it:?}");
+    for outputs_left in 0..8 {
+        let kind = NetworkKind::alternating(outputs_left);
+        let it = power(&format!("third {outputs_left}"), kind, Cut::Third, outputs_left);
+        println!("{kind:?} {outputs_left} {it:?}");
         assert!(it.violations.is_empty(), "{:?}", it.violations);
         assert_eq!(it.crashed, power::NODES / 3 + 1);
         assert!(it.votes_lost > 0 && it.locks_kept && it.went_on);

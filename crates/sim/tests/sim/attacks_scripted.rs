@@ -137,14 +137,14 @@ fn node_with_restored_sign_state_signs_nothing_twice() {
         (ProtectionState::Proven, ProtectionState::Unproven(UnprovenReason::Older)),
     ] {
         let mut times = 0;
-        for effects in 0..8 {
+        for outputs in 0..8 {
             let run = scenario::restored(
-                &format!("restored {effects}"),
-                NetworkKind::alternating(effects),
-                effects,
+                &format!("restored {outputs}"),
+                NetworkKind::alternating(outputs),
+                outputs,
                 put_back,
             );
-            println!("{effects}, {put_back:?}: {run:?}");
+            println!("{outputs}, {put_back:?}: {run:?}");
             assert!(run.violations.is_empty(), "{run:?}");
             times += u64::from(run.restored && run.older);
             assert!(run.sealed >= Some(Round(8)), "the others go on: {run:?}");

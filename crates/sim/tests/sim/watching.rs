@@ -7,7 +7,7 @@
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::watch::{Entrusted, Occasion, WatchMessage};
+use hypernode_core::types::watch::{Occasion, WatchMessage, WatcherAssignment};
 use hypernode_seeds::seeds;
 use hypernode_sim::NetworkKind;
 use hypernode_sim::scenario::{Friends, vanish};
@@ -168,8 +168,8 @@ fn hostile_member_cannot_have_many_messages_written_for_it() {
         for number in 0..60 {
             let contact = Contact::parse(&format!("mailto:victim{number}@example.org")).ok();
             let tested_at = friends.wall(HOSTILE);
-            friends.say(HOSTILE, WatchMessage::Entrust(Entrusted::default()));
-            let order = Entrusted {
+            friends.say(HOSTILE, WatchMessage::Entrust(WatcherAssignment::default()));
+            let order = WatcherAssignment {
                 contact,
                 watchers: vec![watcher],
                 muted_until: Timestamp(0),
@@ -191,7 +191,8 @@ fn hostile_member_cannot_keep_disks_and_lines_of_others_busy() {
         for number in 0..600_u64 {
             let muted_until = Timestamp(number);
             let (contact, watchers) = (contact.clone(), vec![watcher]);
-            let order = Entrusted { contact, watchers, muted_until, tested_at: Timestamp(0) };
+            let order =
+                WatcherAssignment { contact, watchers, muted_until, tested_at: Timestamp(0) };
             friends.say(HOSTILE, WatchMessage::Entrust(order));
             let mut nobody = [7; 32];
             nobody[..8].copy_from_slice(&number.to_be_bytes());

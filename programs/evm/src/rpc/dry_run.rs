@@ -16,7 +16,7 @@ use serde_json::json;
 
 use super::accounts::{Accounts, Overrides};
 use super::params::{BlockName, Params};
-use super::reader::Reader;
+use super::reader::ChainView;
 use super::render::{self, hex, quantity};
 use super::{Code, RpcError, RpcResult, unsigned};
 use crate::machine::{self, Environment};
@@ -43,7 +43,7 @@ struct DryRun<'a, 'b> {
 }
 
 /// Answers `eth_call` with the output that a transaction would return.
-pub(crate) fn call(reader: &Reader<'_, '_>, params: &Params) -> RpcResult {
+pub(crate) fn call(reader: &ChainView<'_, '_>, params: &Params) -> RpcResult {
     let trial = DryRun::new(reader, params, false)?;
     let (result, _) = trial.run(trial.tx.gas_limit)?;
     let output = require_success(result)?.into_output().unwrap_or_default();
@@ -51,7 +51,7 @@ pub(crate) fn call(reader: &Reader<'_, '_>, params: &Params) -> RpcResult {
 }
 
 /// Answers `eth_estimateGas` with a gas limit that is still enough a moment later.
-pub(crate) fn estimate_gas(reader: &Reader<'_, '_>, params: &Params) -> RpcResult {
+pub(crate) fn estimate_gas(reader: &ChainView<'_, '_>, params: &Params) -> RpcResult {
     let mut trial = DryRun::new(reader, params, true)?;
     let limit = trial.tx.gas_limit;
     machine::take_has_read_block();
@@ -78,7 +78,7 @@ pub(crate) fn estimate_gas(reader: &Reader<'_, '_>, params: &Params) -> RpcResul
 }
 
 /// Answers `eth_createAccessList`. As in geth, a transaction that fails gets its list, too.
-pub(crate) fn create_access_list(reader: &Reader<'_, '_>, params: &Params) -> RpcResult {
+pub(crate) fn create_access_list(reader: &ChainView<'_, '_>, params: &Params) -> RpcResult {
     let mut trial = DryRun::new(reader, params, true)?;
     let (mut result, mut touched) = trial.run(trial.tx.gas_limit)?;
     for _ in 0..ACCESS_LIST_ROUNDS_MAX {
@@ -100,7 +100,11 @@ pub(crate) fn create_access_list(reader: &Reader<'_, '_>, params: &Params) -> Rp
 impl<'a, 'b> DryRun<'a, 'b> {
     /// If `params` names a block by number or hash, the transaction runs in that block, or with
     /// `runs_after` in one that follows it.
-    fn new(reader: &Reader<'a, 'b>, params: &Params, runs_after: bool) -> Result<Self, RpcError> {
+    fn new(
+        reader: &ChainView<'a, 'b>,
+        params: &Params,
+        runs_after: bool,
+    ) -> Result<Self, RpcError> {
         let chain_id = reader.head()?.chain_id;
         let mut tx = unsigned::parse_transaction(params.at(0), chain_id)?;
         let name = params.optional(1)?.unwrap_or_default();

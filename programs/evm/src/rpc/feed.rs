@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::RpcError;
 use super::logs::{LogFilter, Page};
-use super::reader::{Reader, pruned_error};
+use super::reader::{ChainView, pruned_error};
 use super::render::{self, hex};
 use crate::blocks::Block;
 
@@ -38,7 +38,7 @@ pub(crate) enum FeedKind {
 
 impl Feed {
     /// A feed that begins after the newest block that this member has.
-    pub(crate) fn new(kind: FeedKind, reader: &Reader<'_, '_>) -> Result<Feed, RpcError> {
+    pub(crate) fn new(kind: FeedKind, reader: &ChainView<'_, '_>) -> Result<Feed, RpcError> {
         if let FeedKind::Logs(filter) = &kind {
             filter.bounds(reader)?;
         }
@@ -48,7 +48,7 @@ impl Feed {
     /// Returns the next items, about `items_max` at most, and the block at which the rest begins.
     pub(crate) fn read(
         &self,
-        reader: &Reader<'_, '_>,
+        reader: &ChainView<'_, '_>,
         items_max: usize,
     ) -> Result<(Vec<Value>, u64), RpcError> {
         let head = reader.head()?;

@@ -6,7 +6,7 @@ use alloy_primitives::{Address, B256, Log};
 use serde_json::{Value, json};
 
 use super::params::{self, BlockName, Fields, NumberOrTag, invalid_params_error};
-use super::reader::{Reader, pruned_error};
+use super::reader::{ChainView, pruned_error};
 use super::render::{self, quantity};
 use super::{Code, RpcError, RpcResult};
 use crate::blocks::{self, Block};
@@ -67,7 +67,7 @@ impl LogFilter {
     }
 
     /// Returns all matching logs in the filter's range, or an error that names a range which works.
-    pub(crate) fn find_all(&self, reader: &Reader<'_, '_>) -> RpcResult {
+    pub(crate) fn find_all(&self, reader: &ChainView<'_, '_>) -> RpcResult {
         let from = reader.number(self.from_block)?;
         let to = reader.number(self.to_block)?;
         let head = reader.head()?;
@@ -97,7 +97,10 @@ impl LogFilter {
     }
 
     /// The blocks in which new logs count. A tag such as `latest` sets no bound.
-    pub(crate) fn bounds(&self, reader: &Reader<'_, '_>) -> Result<RangeInclusive<u64>, RpcError> {
+    pub(crate) fn bounds(
+        &self,
+        reader: &ChainView<'_, '_>,
+    ) -> Result<RangeInclusive<u64>, RpcError> {
         let first = resolve_bound(reader, self.from_block)?.unwrap_or(0);
         let last = resolve_bound(reader, self.to_block)?.unwrap_or(u64::MAX);
         Ok(first..=last)
@@ -123,7 +126,7 @@ impl Page {
     /// Collects what `find` gives for each block. The first block that gives something is taken
     /// however large it is, so a client can always get past it. Its gas limit bounds its size.
     pub(crate) fn read(
-        reader: &Reader<'_, '_>,
+        reader: &ChainView<'_, '_>,
         numbers: RangeInclusive<u64>,
         items_max: usize,
         find: impl Fn(&Block) -> Vec<Value>,
@@ -145,7 +148,7 @@ impl Page {
 }
 
 /// The number at which a filter ends, or `None` if that end is open.
-fn resolve_bound(reader: &Reader<'_, '_>, name: BlockName) -> Result<Option<u64>, RpcError> {
+fn resolve_bound(reader: &ChainView<'_, '_>, name: BlockName) -> Result<Option<u64>, RpcError> {
     match name {
         BlockName::Latest | BlockName::Finalized => Ok(None),
         BlockName::Number(number) => Ok(Some(number)),

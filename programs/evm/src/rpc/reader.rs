@@ -16,7 +16,7 @@ use crate::history::{self, History};
 use crate::world::{STATE_HISTORY_BLOCKS, WorldState};
 
 /// This member's copy of the chain, for the length of one read.
-pub(crate) struct Reader<'a, 'b> {
+pub(crate) struct ChainView<'a, 'b> {
     pub state: &'a State<'b>,
     pub history: &'a History,
     pub freshness: Freshness,
@@ -32,7 +32,7 @@ pub(crate) enum Freshness {
     Unknowable,
 }
 
-impl<'a, 'b> Reader<'a, 'b> {
+impl<'a, 'b> ChainView<'a, 'b> {
     /// Fails unless it is known that this member lacks no block.
     pub(crate) fn require_caught_up(&self) -> Result<(), RpcError> {
         match self.freshness {

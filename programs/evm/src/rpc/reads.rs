@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::accounts::Accounts;
 use super::logs::LogFilter;
 use super::params::{self, BlockName, NumberOrTag, Params, invalid_params_error};
-use super::reader::{Reader, pruned_error};
+use super::reader::{ChainView, pruned_error};
 use super::render::{self, hex, quantity};
 use super::{RpcError, RpcResult, dry_run};
 use crate::blocks::{self, BLOCK_GAS_LIMIT, Block};
@@ -16,7 +16,7 @@ const FEE_HISTORY_BLOCKS_MAX: u64 = 1_024;
 const PERCENTILES_MAX: usize = 100;
 
 /// A function that answers one read-only method.
-pub(crate) type ReadMethod = fn(&Reader<'_, '_>, &Params) -> RpcResult;
+pub(crate) type ReadMethod = fn(&ChainView<'_, '_>, &Params) -> RpcResult;
 
 /// Looks up a read-only method by its JSON-RPC name. Returns how many parameters it takes, too.
 pub(crate) fn find_method(name: &str) -> Option<(usize, ReadMethod)> {
@@ -75,7 +75,7 @@ pub(crate) fn find_method(name: &str) -> Option<(usize, ReadMethod)> {
 
 /// The accounts at the block that the parameter at `index` names, or at the newest.
 fn accounts<'a, 'b>(
-    reader: &Reader<'a, 'b>,
+    reader: &ChainView<'a, 'b>,
     params: &Params,
     index: usize,
 ) -> Result<Accounts<'a, 'b>, RpcError> {
@@ -90,7 +90,7 @@ fn by_hash(params: &Params) -> Result<BlockName, RpcError> {
     params.required(0).map(BlockName::Hash)
 }
 
-fn block(reader: &Reader<'_, '_>, name: BlockName, params: &Params) -> RpcResult {
+fn block(reader: &ChainView<'_, '_>, name: BlockName, params: &Params) -> RpcResult {
     let is_full = params.optional(1)?.unwrap_or(false);
     render_block(reader, name, |block| render::block(block, is_full))
 }
@@ -107,7 +107,7 @@ fn receipts(block: &Block) -> Value {
     }
 }
 
-fn transaction_at_index(reader: &Reader<'_, '_>, name: BlockName, params: &Params) -> RpcResult {
+fn transaction_at_index(reader: &ChainView<'_, '_>, name: BlockName, params: &Params) -> RpcResult {
     let is_first = params.required::<U256>(1)?.is_zero();
     render_block(
         reader,
@@ -117,7 +117,7 @@ fn transaction_at_index(reader: &Reader<'_, '_>, name: BlockName, params: &Param
 }
 
 fn render_block(
-    reader: &Reader<'_, '_>,
+    reader: &ChainView<'_, '_>,
     name: BlockName,
     show: impl Fn(&Block) -> Value,
 ) -> RpcResult {
@@ -125,7 +125,7 @@ fn render_block(
 }
 
 fn render_transaction(
-    reader: &Reader<'_, '_>,
+    reader: &ChainView<'_, '_>,
     params: &Params,
     show: fn(&Block) -> Value,
 ) -> RpcResult {
@@ -133,7 +133,7 @@ fn render_transaction(
 }
 
 /// Answers `eth_feeHistory`. Its specification allows fewer blocks than were asked for.
-fn fee_history(reader: &Reader<'_, '_>, params: &Params) -> RpcResult {
+fn fee_history(reader: &ChainView<'_, '_>, params: &Params) -> RpcResult {
     // geth takes this one number in decimal, too.
     let decimal = params.at(0).as_str().and_then(|text| text.parse::<u64>().ok());
     let count: u64 = match decimal {

@@ -1,6 +1,6 @@
 //! Writes changes of this member's monitors, together with their secrets.
 
-use hypernode_core::contract::event::WriteOrder;
+use hypernode_core::contract::event::WriteRequest;
 use hypernode_core::types::hex;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Source;
@@ -97,8 +97,8 @@ fn is_new_target(present: Option<&Check>, wanted: &Check) -> bool {
 }
 
 /// The order to write a record of the monitors' topic.
-pub(super) fn write_order(content: String) -> WriteOrder {
-    WriteOrder { topic: MONITORS_TOPIC.to_owned(), content, number: None, key: None }
+pub(super) fn write_order(content: String) -> WriteRequest {
+    WriteRequest { topic: MONITORS_TOPIC.to_owned(), content, number: None, key: None }
 }
 
 pub(super) fn own_monitor(host: &MonitorHost, id: &MonitorId) -> Option<OwnMonitor> {

@@ -14,9 +14,9 @@ use hypernode_core::types::endpoint::is_public;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::title;
 use hypernode_core::types::record::MONITORS_TOPIC;
-use hypernode_core::types::watch::Entrusted;
+use hypernode_core::types::watch::WatcherAssignment;
 use hypernode_monitors::definition::{MonitorId, Secrets};
-use hypernode_monitors::{HISTORY_SAVE_INTERVAL_MS, Line, Monitors, SavedState, Surroundings};
+use hypernode_monitors::{HISTORY_SAVE_INTERVAL_MS, Monitors, OwnLine, SavedState, Surroundings};
 use hypernode_node::engine::Engine;
 use hypernode_units::time_zone;
 use jiff::tz::TimeZone;
@@ -106,7 +106,7 @@ impl MonitorHost {
         &mut self,
         now: Now,
         node: &Node,
-        line: Line,
+        line: OwnLine,
         zone_of: &dyn Fn(&PublicKey) -> TimeZone,
         probes_for_others: bool,
     ) -> Vec<(PeerId, Vec<u8>)> {
@@ -280,16 +280,16 @@ pub(crate) fn member_name(node: &Node, key: &PublicKey) -> Option<String> {
 }
 
 /// Those of the owners to whom this board may write: its own, and those that it is a watcher of.
-fn recipients(node: &Node, owners: &BTreeSet<PublicKey>) -> BTreeMap<PublicKey, Entrusted> {
+fn recipients(node: &Node, owners: &BTreeSet<PublicKey>) -> BTreeMap<PublicKey, WatcherAssignment> {
     owners.iter().filter_map(|owner| Some((*owner, request_of(node, owner)?))).collect()
 }
 
-fn request_of(node: &Node, owner: &PublicKey) -> Option<Entrusted> {
+fn request_of(node: &Node, owner: &PublicKey) -> Option<WatcherAssignment> {
     let watchers = node.watchers();
     if *owner == node.public_key() {
         // Our own contact may be in the home network, and then the others are not told of it.
         let contact = watchers.contact().cloned();
-        return Some(Entrusted { contact, ..watchers.own_request().clone() });
+        return Some(WatcherAssignment { contact, ..watchers.own_request().clone() });
     }
     watchers.request_of(owner).filter(|request| request.contact.is_some()).cloned()
 }

@@ -19,7 +19,7 @@ use hypernode_monitors::notation::clean_name;
 use hypernode_monitors::probe::{Work, WorkRequest};
 use hypernode_monitors::request::{MonitorAction, MonitorRequest, RequestError};
 use hypernode_monitors::{HistoryDepth, JobSignal};
-use hypernode_node::documents::find_member;
+use hypernode_node::api_types::find_member;
 use hypernode_node::http::api::Access::{self, Owner, Read, Write};
 use hypernode_node::http::api::body::discard_body;
 use hypernode_node::http::api::metrics::{MetricsWriter, label, seconds};

@@ -8,8 +8,8 @@ use hypernode_core::contract::event::PeerId;
 use hypernode_core::homes::line::{LineState, ProbeEvidence};
 use hypernode_core::types::clock::Monotonic;
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::message::Message;
-use hypernode_monitors::{Line, LineEvidence};
+use hypernode_core::types::message::PeerMessage;
+use hypernode_monitors::{LineEvidence, OwnLine};
 use hypernode_node::http::api::NodeHandle;
 use hypernode_node::http::api::app::{App, AppContext, AppFrame};
 use smol::channel::Sender;
@@ -85,7 +85,7 @@ impl MonitorTask {
             let Some(frames) = self.step() else { return };
             for (peer, frame) in frames {
                 // Sending fails only when the driver has stopped.
-                let _ = self.frames.send((peer, Message::Monitor(frame))).await;
+                let _ = self.frames.send((peer, PeerMessage::Monitor(frame))).await;
             }
             self.write_incidents().await;
             let earliest = handle.now().mono.plus(STEP_GAP_MS);
@@ -111,7 +111,7 @@ impl MonitorTask {
         }
 
         let (void_until, cleared_until) = engine.line.probe_limits(now);
-        let line = Line {
+        let line = OwnLine {
             is_down: engine.line.state() == LineState::Down,
             is_testable: engine.line.is_testable(),
             are_members_at_home: engine.line.are_members_at_home(),

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::failure::Failure;
-use hypernode_base::input::file;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::input::file;
 use hypernode_monitors::notation::{parse_job_period, parse_seconds};
 use hypernode_monitors::request::{MonitorAction, MonitorKind, MonitorRequest};
 
@@ -133,9 +133,9 @@ macro_rules! with_settings {
         }
 
         impl $command {
-            fn shared_request(&self, action: MonitorAction) -> Result<MonitorRequest, Failure> {
+            fn shared_request(&self, action: MonitorAction) -> Result<MonitorRequest, CommandError> {
                 if self.job.is_some() && self.every.is_some() {
-                    return Err(Failure::usage("--job and --every exclude each other")
+                    return Err(CommandError::usage("--job and --every exclude each other")
                         .action("give the job's period to --job"));
                 }
 
@@ -281,9 +281,9 @@ pub(super) struct ImportMonitors {
 }
 
 impl AddMonitor {
-    pub(super) fn request(&self) -> Result<MonitorRequest, Failure> {
+    pub(super) fn request(&self) -> Result<MonitorRequest, CommandError> {
         if self.target.is_none() && self.job.is_none() && self.cron.is_none() {
-            return Err(Failure::usage("expected a name, and then a target, --job or --cron")
+            return Err(CommandError::usage("expected a name, and then a target, --job or --cron")
                 .action(
                     "such as `hypernode monitor add cloud example.org`, or `hypernode monitor add \
                  backup --job 1d`",
@@ -294,7 +294,7 @@ impl AddMonitor {
 }
 
 impl ChangeMonitor {
-    pub(super) fn request(&self) -> Result<MonitorRequest, Failure> {
+    pub(super) fn request(&self) -> Result<MonitorRequest, CommandError> {
         let request = MonitorRequest {
             public: choose("public", self.public, self.no_public)?,
             insecure: choose("insecure", self.insecure, self.no_insecure)?,
@@ -302,7 +302,7 @@ impl ChangeMonitor {
             ..self.shared_request(MonitorAction::Change)?
         };
         if !request.has_settings() {
-            return Err(Failure::usage("expected a new target, or a setting to change")
+            return Err(CommandError::usage("expected a new target, or a setting to change")
                 .action("see `hypernode monitor change --help`"));
         }
         Ok(request)
@@ -317,16 +317,16 @@ fn suggest_grace(action: MonitorAction, period_seconds: Option<u32>) -> Option<u
 }
 
 /// The value of a setting that has the switches `--NAME` and `--no-NAME`.
-fn choose(name: &str, on: bool, off: bool) -> Result<Option<bool>, Failure> {
+fn choose(name: &str, on: bool, off: bool) -> Result<Option<bool>, CommandError> {
     if on && off {
-        return Err(Failure::usage(format!("--{name} and --no-{name} exclude each other")));
+        return Err(CommandError::usage(format!("--{name} and --no-{name} exclude each other")));
     }
     Ok((on || off).then_some(on))
 }
 
 /// The headers that `--header` gives. A file keeps a secret off the command line, where every user
 /// of the machine can see it.
-fn read_headers(options: &[String]) -> Result<Option<Vec<String>>, Failure> {
+fn read_headers(options: &[String]) -> Result<Option<Vec<String>>, CommandError> {
     let mut headers = Vec::new();
     for option in options {
         let text = match option.strip_prefix('@') {

@@ -1,6 +1,6 @@
 //! A monitor's state and settings in words.
 
-use hypernode_base::text::output::shell_quote;
+use hypernode_cli_support::text::output::shell_quote;
 use hypernode_core::types::clock::{DAY_MS, Timestamp};
 use hypernode_core::types::text::plain;
 use hypernode_monitors::definition::{Check, Timing};
@@ -8,7 +8,7 @@ use hypernode_monitors::document::{
     ImportOutcome, ImportedMonitor, MonitorDocument, MonitorState, MonitorsDocument, PeriodDocument,
 };
 use hypernode_monitors::notation::format_statuses;
-use hypernode_monitors::probe::Problem;
+use hypernode_monitors::probe::TargetError;
 use hypernode_units::date::format_to_second;
 use hypernode_units::number::format_count;
 
@@ -19,7 +19,7 @@ const DOWN_NAMES_MAX: usize = 3;
 pub(super) fn headline(monitor: &MonitorDocument, now: Timestamp) -> String {
     let mut text = state_sentence(monitor);
     if monitor.summary.state != MonitorState::Up {
-        let private = Some(Problem::PrivateAddress.to_string());
+        let private = Some(TargetError::PrivateAddress.to_string());
         if monitor.own && monitor.homes.iter().any(|home| home.reason == private) {
             let name = shell_quote(&monitor.summary.name);
             text +=

@@ -1,6 +1,6 @@
 //! Monitors, homes and incidents in columns, for a terminal or as CSV.
 
-use hypernode_base::text::table::Table;
+use hypernode_cli_support::text::table::Table;
 use hypernode_monitors::document::{
     HomeDocument, IncidentDocument, MonitorDocument, MonitorState, MonitorSummary,
 };

@@ -10,7 +10,7 @@
 
 use encoding_rs::{Encoding, UTF_8, WINDOWS_1252};
 use hypernode_monitors::definition::JsonValue;
-use hypernode_monitors::probe::{BODY_BYTES_MAX, Problem, SEARCHED_BYTES_MAX};
+use hypernode_monitors::probe::{BODY_BYTES_MAX, SEARCHED_BYTES_MAX, TargetError};
 use serde_json::Value;
 
 /// So many new bytes are searched at a time. It is even, for UTF-16.
@@ -45,7 +45,7 @@ pub(super) struct BodyFindings {
     pub bytes: usize,
     /// Whether we have stopped reading at a limit.
     pub is_cut: bool,
-    pub problem: Option<Problem>,
+    pub problem: Option<TargetError>,
     /// Where a refresh sends a browser at once, if this page leaves a keyword undecided.
     pub refresh: Option<String>,
 }
@@ -77,11 +77,11 @@ impl<'a> BodyReader<'a> {
     pub(super) fn finish(mut self, refresh: Option<String>) -> BodyFindings {
         self.search_block();
         let problem = if self.has_unwanted_keyword {
-            Some(Problem::KeywordPresent)
+            Some(TargetError::KeywordPresent)
         } else if self.is_searching() && self.findings.is_cut {
-            Some(Problem::KeywordNotInPart)
+            Some(TargetError::KeywordNotInPart)
         } else if self.expected.keyword.is_some() {
-            Some(Problem::KeywordMissing)
+            Some(TargetError::KeywordMissing)
         } else {
             self.expected.json.and_then(|wanted| self.check_json(wanted).err())
         };
@@ -134,17 +134,17 @@ impl<'a> BodyReader<'a> {
         }
     }
 
-    fn check_json(&self, wanted: &JsonValue) -> Result<(), Problem> {
+    fn check_json(&self, wanted: &JsonValue) -> Result<(), TargetError> {
         if self.findings.bytes > BODY_BYTES_MAX {
-            return Err(Problem::JsonTooLarge);
+            return Err(TargetError::JsonTooLarge);
         }
         let (text, ..) = self.encoding.unwrap_or(UTF_8).decode(&self.json);
-        let answer: Value = serde_json::from_str(&text).map_err(|_| Problem::NotJson)?;
-        let found = answer.pointer(&wanted.pointer).ok_or(Problem::JsonMissing)?;
+        let answer: Value = serde_json::from_str(&text).map_err(|_| TargetError::NotJson)?;
+        let found = answer.pointer(&wanted.pointer).ok_or(TargetError::JsonMissing)?;
         let matches = found.as_str() == Some(&wanted.equals)
             || serde_json::from_str::<Value>(&wanted.equals)
                 .is_ok_and(|typed| is_same_value(&typed, found));
-        if matches { Ok(()) } else { Err(Problem::JsonDiffers) }
+        if matches { Ok(()) } else { Err(TargetError::JsonDiffers) }
     }
 }
 
@@ -217,7 +217,7 @@ fn fold_spaces(text: &str) -> String {
 mod tests {
     use super::*;
 
-    fn read(expected: Expected, content_type: &str, body: &[u8]) -> Option<Problem> {
+    fn read(expected: Expected, content_type: &str, body: &[u8]) -> Option<TargetError> {
         let mut reader = BodyReader::new(expected, content_type);
         let _ = body.chunks(1_024).all(|piece| reader.push(piece));
         reader.finish(None).problem
@@ -237,9 +237,9 @@ mod tests {
         for (word, content_type, body) in pages {
             let wanted = Expected { keyword: Some(word), ..Expected::default() };
             assert_eq!(read(wanted, content_type, body), None, "{word}");
-            assert_eq!(read(wanted, content_type, b"other"), Some(Problem::KeywordMissing));
+            assert_eq!(read(wanted, content_type, b"other"), Some(TargetError::KeywordMissing));
             let unwanted = Expected { absent: Some(word), ..Expected::default() };
-            assert_eq!(read(unwanted, content_type, body), Some(Problem::KeywordPresent));
+            assert_eq!(read(unwanted, content_type, body), Some(TargetError::KeywordPresent));
         }
     }
 
@@ -248,8 +248,8 @@ mod tests {
         let expected = Expected { absent: Some("Error"), ..Expected::default() };
         let after =
             |bytes| read(expected, "charset=utf-8", ("x".repeat(bytes) + "Error").as_bytes());
-        assert_eq!(after(BLOCK_BYTES + OVERLAP_BYTES - 2), Some(Problem::KeywordPresent));
-        assert_eq!(after(SEARCHED_BYTES_MAX + 2_000), Some(Problem::KeywordNotInPart));
+        assert_eq!(after(BLOCK_BYTES + OVERLAP_BYTES - 2), Some(TargetError::KeywordPresent));
+        assert_eq!(after(SEARCHED_BYTES_MAX + 2_000), Some(TargetError::KeywordNotInPart));
     }
 
     #[test]
@@ -263,9 +263,9 @@ mod tests {
         {
             assert_eq!(check(equals, &format!("\u{feff}{{\"a\":[{value}]}}")), None, "{value}");
         }
-        assert_eq!(check("true", r#"{"a":[false]}"#), Some(Problem::JsonDiffers));
-        assert_eq!(check("null", r#"{"a":[]}"#), Some(Problem::JsonMissing));
-        assert_eq!(check("1", "<html>"), Some(Problem::NotJson));
-        assert_eq!(check("1", &" ".repeat(BODY_BYTES_MAX + 1)), Some(Problem::JsonTooLarge));
+        assert_eq!(check("true", r#"{"a":[false]}"#), Some(TargetError::JsonDiffers));
+        assert_eq!(check("null", r#"{"a":[]}"#), Some(TargetError::JsonMissing));
+        assert_eq!(check("1", "<html>"), Some(TargetError::NotJson));
+        assert_eq!(check("1", &" ".repeat(BODY_BYTES_MAX + 1)), Some(TargetError::JsonTooLarge));
     }
 }

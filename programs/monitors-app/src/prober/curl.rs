@@ -10,8 +10,8 @@ use std::path::Path;
 use std::process::Child;
 use std::time::{Duration, Instant};
 
-use hypernode_base::input::api::non_empty_env_var;
-use hypernode_monitors::probe::{Obstacle, Outcome, Problem};
+use hypernode_cli_support::input::api::non_empty_env_var;
+use hypernode_monitors::probe::{Outcome, ProbeError, TargetError};
 use hypernode_node::outbound::curl::{Curl, format_ip};
 use hypernode_node::outbound::until;
 use percent_encoding::{AsciiSet, percent_encode};
@@ -65,7 +65,7 @@ pub(super) struct CurlRequest<'a> {
 pub(super) struct CurlResult {
     pub page: PageFindings,
     /// Why the transfer has failed.
-    pub problem: Option<Problem>,
+    pub problem: Option<TargetError>,
     /// The time of the transfer, without the time that curl needs to start.
     pub time: Duration,
     pub remote_ip: Option<IpAddr>,
@@ -93,7 +93,7 @@ impl CurlRequest<'_> {
     pub(super) async fn run(&self) -> StepResult<CurlResult> {
         let result = self.run_curl(true).await?;
         // Browsers ignore a header such as `Content-Encoding: UTF-8`, at which curl gives up.
-        if result.page.has_unknown_compression && result.problem == Some(Problem::BadAnswer) {
+        if result.page.has_unknown_compression && result.problem == Some(TargetError::BadAnswer) {
             return self.run_curl(false).await;
         }
         Ok(result)
@@ -101,7 +101,7 @@ impl CurlRequest<'_> {
 
     async fn run_curl(&self, decompress: bool) -> StepResult<CurlResult> {
         let mut child = self.spawn(decompress).map_err(|error| match error.kind() {
-            ErrorKind::NotFound => Outcome::Unable(Obstacle::NoCurl),
+            ErrorKind::NotFound => Outcome::Unable(ProbeError::NoCurl),
             _ => own_fault(error),
         })?;
         let output =
@@ -111,16 +111,17 @@ impl CurlRequest<'_> {
             let _ = child.kill();
         }
         let status = child.wait().map_err(own_fault)?;
-        let (page, report) = output.ok_or(Outcome::Down(Problem::Timeout))?.map_err(own_fault)?;
+        let (page, report) =
+            output.ok_or(Outcome::Down(TargetError::Timeout))?.map_err(own_fault)?;
         // At a limit we close the pipe, which curl takes for an error.
         let is_done = page.body.is_cut || page.has_ended_by_closing(&report);
         let problem = if is_done { None } else { exit_problem(status.code(), &report)? };
-        let is_unfinished = problem == Some(Problem::Timeout) && page.status != 0;
+        let is_unfinished = problem == Some(TargetError::Timeout) && page.status != 0;
         let is_stream = is_unfinished && page.is_stream();
         let problem = if is_stream {
             None
         } else if is_unfinished {
-            Some(Problem::Stalled)
+            Some(TargetError::Stalled)
         } else {
             problem
         };
@@ -261,23 +262,25 @@ async fn read_output(
 }
 
 /// What curl's exit code says about the target. The codes are listed in curl(1).
-fn exit_problem(code: Option<i32>, report: &str) -> StepResult<Option<Problem>> {
+fn exit_problem(code: Option<i32>, report: &str) -> StepResult<Option<TargetError>> {
     let message = field(report, "curl").unwrap_or_default();
     Ok(Some(match code {
         Some(0) => return Ok(None),
         // Curl was killed, lacks an option or a library, or has no certificates of authorities.
         None | Some(2 | 4 | 6 | 26 | 48 | 49 | 77 | 126..) => return Err(own_fault(code)),
-        Some(3) => Problem::BadRedirect,
-        Some(7) => Problem::Unreachable,
-        Some(28) => Problem::Timeout,
-        Some(51 | 60) if message.contains("subject name") => Problem::CertificateName,
-        Some(51 | 60) if message.contains("has expired") => Problem::CertificateExpired,
-        Some(51 | 60) => Problem::CertificateUntrusted,
-        Some(35) => Problem::Tls,
-        Some(56) if message.contains("alert") => Problem::Tls,
-        Some(56) if message.contains("chunk") || message.contains("header") => Problem::BadAnswer,
-        Some(18 | 52 | 55 | 56 | 92) => Problem::Reset,
-        Some(_) => Problem::BadAnswer,
+        Some(3) => TargetError::BadRedirect,
+        Some(7) => TargetError::Unreachable,
+        Some(28) => TargetError::Timeout,
+        Some(51 | 60) if message.contains("subject name") => TargetError::CertificateName,
+        Some(51 | 60) if message.contains("has expired") => TargetError::CertificateExpired,
+        Some(51 | 60) => TargetError::CertificateUntrusted,
+        Some(35) => TargetError::Tls,
+        Some(56) if message.contains("alert") => TargetError::Tls,
+        Some(56) if message.contains("chunk") || message.contains("header") => {
+            TargetError::BadAnswer
+        }
+        Some(18 | 52 | 55 | 56 | 92) => TargetError::Reset,
+        Some(_) => TargetError::BadAnswer,
     }))
 }
 

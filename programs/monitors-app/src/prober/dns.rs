@@ -9,7 +9,7 @@ use std::{fs, io};
 
 use hypernode_core::types::host_port::is_home_name;
 use hypernode_monitors::definition::RecordType;
-use hypernode_monitors::probe::{Obstacle, Outcome, Problem};
+use hypernode_monitors::probe::{Outcome, ProbeError, TargetError};
 use hypernode_node::host::random;
 use hypernode_node::outbound::guard::{Allowed, is_on_internet, refuse_own_home, wildcard_for};
 use hypernode_node::outbound::{instant, until};
@@ -54,13 +54,13 @@ impl DnsCheck<'_> {
         let servers = match server {
             Some((host, port)) => resolve(host, *port, self.scope, self.deadline).await?,
             None if is_foreign && is_home_name(self.name) => {
-                return Err(Outcome::Down(Problem::PrivateAddress));
+                return Err(Outcome::Down(TargetError::PrivateAddress));
             }
             None => until(self.deadline, resolvers()).await.unwrap_or_default(),
         };
         // Another member must not make us send datagrams to other services.
         if is_foreign && servers.iter().any(|server| server.port() != DNS_PORT) {
-            return Err(Outcome::Unable(Obstacle::System));
+            return Err(Outcome::Unable(ProbeError::System));
         }
         let hides_home = is_foreign && server.is_none();
         first_success(&servers, self.deadline, |server| self.ask(server, hides_home)).await
@@ -88,13 +88,14 @@ impl DnsCheck<'_> {
                 .map_err(host_outcome)?;
         }
         if values.is_empty() {
-            let problem = if hides_home { Problem::UnknownName } else { Problem::DnsNoRecord };
+            let problem =
+                if hides_home { TargetError::UnknownName } else { TargetError::DnsNoRecord };
             return Err(Outcome::Down(problem));
         }
         if let Some(expected) = self.expect
             && !values.iter().any(|value| value.matches(expected))
         {
-            return Err(Outcome::Down(Problem::DnsOtherAnswer));
+            return Err(Outcome::Down(TargetError::DnsOtherAnswer));
         }
         Ok(time)
     }
@@ -156,16 +157,17 @@ fn wire_type(record: RecordType) -> TYPE {
 }
 
 /// The values of an answer's records of one type.
-fn parse_values(answer: &[u8], kind: TYPE) -> Result<Vec<DnsValue>, Problem> {
+fn parse_values(answer: &[u8], kind: TYPE) -> Result<Vec<DnsValue>, TargetError> {
     let packet = Packet::parse(answer).ok().filter(|packet| packet.has_flags(PacketFlag::RESPONSE));
-    let records = packet.ok_or(Problem::BadAnswer)?.answers.into_iter().map(|record| record.rdata);
+    let records =
+        packet.ok_or(TargetError::BadAnswer)?.answers.into_iter().map(|record| record.rdata);
     // The parser does not keep the number of a response code that it does not know.
     match answer[3] & 0x0f {
         0 => {
             Ok(records.filter(|data| data.type_code() == kind).filter_map(DnsValue::new).collect())
         }
-        NXDOMAIN => Err(Problem::UnknownName),
-        code => Err(Problem::DnsError(code)),
+        NXDOMAIN => Err(TargetError::UnknownName),
+        code => Err(TargetError::DnsError(code)),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::net::{SocketAddr, UdpSocket};
 use std::time::{Duration, Instant};
 
-use hypernode_monitors::probe::{Obstacle, Outcome};
+use hypernode_monitors::probe::{Outcome, ProbeError};
 use hypernode_node::host::random;
 use hypernode_node::outbound::{instant, until};
 use rustix::io::Errno;
@@ -71,7 +71,7 @@ fn open(address: SocketAddr) -> StepResult<Async<UdpSocket>> {
         .or_else(|_| socket_with(family, SocketType::RAW, SocketFlags::CLOEXEC, Some(protocol)));
     let socket = match opened {
         Ok(socket) => UdpSocket::from(socket),
-        Err(Errno::PERM | Errno::ACCESS) => return Err(Outcome::Unable(Obstacle::PingForbidden)),
+        Err(Errno::PERM | Errno::ACCESS) => return Err(Outcome::Unable(ProbeError::PingForbidden)),
         Err(error) => return Err(own_fault(error)),
     };
     socket.connect(address).map_err(socket_outcome)?;

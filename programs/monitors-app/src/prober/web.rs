@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use hypernode_monitors::probe::{Outcome, Problem, REDIRECTS_MAX};
+use hypernode_monitors::probe::{Outcome, REDIRECTS_MAX, TargetError};
 use hypernode_node::host::clock::SystemClock;
 use hypernode_node::outbound::guard::Allowed;
 use hypernode_node::outbound::instant;
@@ -31,7 +31,7 @@ pub(super) struct WebCheck<'a> {
 impl WebCheck<'_> {
     /// Fetches a page. Of the certificates on the way, the one that ends first is reported.
     pub(super) async fn run(&self, url: &str, secret_headers: &[String]) -> StepResult<Outcome> {
-        let bad_redirect = Outcome::Down(Problem::BadRedirect);
+        let bad_redirect = Outcome::Down(TargetError::BadRedirect);
         let mut url = Url::parse(url).map_err(|_| bad_redirect)?;
         let first_url = url.clone();
         let now = SystemClock::start().now().wall;
@@ -71,7 +71,7 @@ impl WebCheck<'_> {
             url = next.filter(can_follow).ok_or(bad_redirect)?;
         }
 
-        Err(Outcome::Down(Problem::TooManyRedirects))
+        Err(Outcome::Down(TargetError::TooManyRedirects))
     }
 
     /// Makes one request, and returns a good answer or a redirect. Curl takes the first address
@@ -91,7 +91,7 @@ impl WebCheck<'_> {
             // A page that only reloads itself leads nowhere.
             result.page.body.refresh.take_if(|target| url.join(target).as_ref() == Ok(url));
             let Some(problem) = self.find_problem(&result) else { return Ok(result) };
-            if problem == Problem::Unreachable && first_problem.is_none() {
+            if problem == TargetError::Unreachable && first_problem.is_none() {
                 // Curl does not tell a refused connection from an unreachable address.
                 first_success(&addresses, deadline, connect).await?;
             }
@@ -100,17 +100,17 @@ impl WebCheck<'_> {
                 result.remote_ip.is_some_and(|ip| ip.is_ipv6() != address.is_ipv6())
             });
         }
-        Err(Outcome::Down(first_problem.unwrap_or(Problem::Timeout)))
+        Err(Outcome::Down(first_problem.unwrap_or(TargetError::Timeout)))
     }
 
-    fn find_problem(&self, CurlResult { page, problem, .. }: &CurlResult) -> Option<Problem> {
+    fn find_problem(&self, CurlResult { page, problem, .. }: &CurlResult) -> Option<TargetError> {
         match page.status {
-            0 => problem.or(Some(Problem::BadAnswer)),
+            0 => problem.or(Some(TargetError::BadAnswer)),
             // Many devices have a first page that only sends the browser on.
             status if self.accepts(status) && page.body.refresh.is_some() => *problem,
             status if self.accepts(status) => problem.or(page.body.problem),
             status if REDIRECT_STATUSES.contains(&status) => None,
-            status => Some(Problem::Status(status)),
+            status => Some(TargetError::Status(status)),
         }
     }
 

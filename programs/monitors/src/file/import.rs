@@ -3,7 +3,7 @@
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::hex;
 
-use super::section::{LineError, Section, Wanted};
+use super::section::{MonitorFileError, Section, Wanted};
 use crate::definition::{Check, Definition, MONITORS_PER_MEMBER_MAX, Secrets, fold_name};
 use crate::document::{ImportOutcome, ImportedMonitor};
 use crate::request::{RequestContext, RequestError, is_login_header, is_same_origin, is_same_test};
@@ -48,14 +48,14 @@ pub fn plan_import(
     present: &[OwnMonitor],
     removes_others: bool,
     context: &RequestContext,
-) -> Result<ImportPlan, LineError> {
+) -> Result<ImportPlan, MonitorFileError> {
     let mut plan = ImportPlan::default();
     let mut listed: Vec<OwnMonitor> = Vec::new();
     let mut others: Vec<&OwnMonitor> = present.iter().collect();
     for section in sections {
         let wanted = section.read(None)?;
         let refuse = |key, message: &str, action| {
-            Err(LineError(section.line_of(key), RequestError::new(message, action)))
+            Err(MonitorFileError(section.line_of(key), RequestError::new(message, action)))
         };
         let name = fold_name(&wanted.request.name);
         if listed.iter().any(|(other, _)| fold_name(&other.name) == name) {
@@ -175,10 +175,10 @@ fn locate(
     section: &Section<'_>,
     old: Option<&OwnMonitor>,
     context: &RequestContext,
-) -> LineError {
+) -> MonitorFileError {
     let cause = section.keys().rfind(|key| {
         let Ok(wanted) = section.read(Some(key)) else { return false };
         define(&wanted, old, context).err().as_ref() != Some(&error)
     });
-    LineError(section.line_of(cause.unwrap_or("name")), error)
+    MonitorFileError(section.line_of(cause.unwrap_or("name")), error)
 }

@@ -17,7 +17,7 @@ const SECRET_CHARS: RangeInclusive<usize> = 16..=64;
 /// A mistake in a file, with the number of its line.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("line {}: {}", .0, .1.message)]
-pub struct LineError(pub usize, pub RequestError);
+pub struct MonitorFileError(pub usize, pub RequestError);
 
 /// One `[[monitor]]` of a file.
 pub struct Section<'a> {
@@ -43,7 +43,10 @@ pub(super) struct Wanted {
 }
 
 /// The sections of a file, given its text and the TOML that was parsed from it.
-pub fn read_sections<'a>(text: &str, file: &'a DeTable<'a>) -> Result<Vec<Section<'a>>, LineError> {
+pub fn read_sections<'a>(
+    text: &str,
+    file: &'a DeTable<'a>,
+) -> Result<Vec<Section<'a>>, MonitorFileError> {
     let line_ends: Vec<usize> = text.match_indices('\n').map(|(offset, _)| offset).collect();
     let line_at = |offset: usize| line_ends.partition_point(|end| *end < offset) + 1;
     let mut sections = Vec::new();
@@ -65,9 +68,9 @@ pub fn read_sections<'a>(text: &str, file: &'a DeTable<'a>) -> Result<Vec<Sectio
     if sections.is_empty() { Err(expected_monitor(1)) } else { Ok(sections) }
 }
 
-fn expected_monitor(line: usize) -> LineError {
+fn expected_monitor(line: usize) -> MonitorFileError {
     let action = "begin each monitor with a line [[monitor]], in double brackets";
-    LineError(line, RequestError::new("expected a monitor", action))
+    MonitorFileError(line, RequestError::new("expected a monitor", action))
 }
 
 impl<'a> Section<'a> {
@@ -76,7 +79,7 @@ impl<'a> Section<'a> {
         typed: &str,
         line: usize,
         value: &'a DeValue<'a>,
-    ) -> Result<(), LineError> {
+    ) -> Result<(), MonitorFileError> {
         let lower = typed.to_lowercase().replace('-', "_");
         // These are the names that the API and other tools use.
         let name = match lower.as_str() {
@@ -94,7 +97,7 @@ impl<'a> Section<'a> {
             Some(key) => RequestError::new(format!("{key} is there twice"), "delete one of them"),
             None => RequestError::new(format!("unknown key {typed:?}"), format!("use {KEYS}")),
         };
-        Err(LineError(line, error))
+        Err(MonitorFileError(line, error))
     }
 
     /// The line of a key, or of the section if it lacks the key.
@@ -107,13 +110,16 @@ impl<'a> Section<'a> {
     }
 
     /// What the section asks for, as if it lacked the key `without`.
-    pub(super) fn read(&self, without: Option<&str>) -> Result<Wanted, LineError> {
+    pub(super) fn read(&self, without: Option<&str>) -> Result<Wanted, MonitorFileError> {
         let mut wanted = Wanted::default();
         for Entry { key, line, value } in
             self.entries.iter().filter(|entry| Some(entry.key) != without)
         {
             wanted.set(key, value).map_err(|why| {
-                LineError(*line, RequestError::new(format!("{key}: {why}"), "correct the line"))
+                MonitorFileError(
+                    *line,
+                    RequestError::new(format!("{key}: {why}"), "correct the line"),
+                )
             })?;
         }
         Ok(wanted)

@@ -8,7 +8,7 @@ use crate::request::RequestContext;
 
 const LAB: &str = include_str!("../../../../examples/monitors.toml");
 
-fn plan(text: &str, present: &[OwnMonitor], removes: bool) -> Result<ImportPlan, LineError> {
+fn plan(text: &str, present: &[OwnMonitor], removes: bool) -> Result<ImportPlan, MonitorFileError> {
     let file = DeTable::parse(text).unwrap();
     let context = RequestContext::sample(present.len() as u64, &present.len().to_string());
     plan_import(&read_sections(text, file.get_ref())?, present, removes, &context)
@@ -32,7 +32,7 @@ fn exported_file_changes_nothing_here_and_makes_the_same_monitors_elsewhere() {
         assert_eq!(import(text, &lab), []);
     }
     assert!(!plain.contains("secret =") && !secret.contains("Bearer"));
-    let LineError(line, _) = plan(&secret, &[], false).unwrap_err();
+    let MonitorFileError(line, _) = plan(&secret, &[], false).unwrap_err();
     assert!(secret.lines().nth(line - 1).unwrap().starts_with("header = true"));
     let completed = secret.replace("header = true", "header = 'Authorization: Bearer TOKEN'");
     assert_eq!(
@@ -91,7 +91,7 @@ fn mistake_names_its_line() {
     ] {
         let first = "[[monitor]]|name='a'|job='1d'|secret='0123456789abcdef'";
         let text = format!("{first}|[[monitor]]|{lines}").replace('|', "\n");
-        let LineError(line, error) = plan(&text, &[], false).expect_err(lines);
+        let MonitorFileError(line, error) = plan(&text, &[], false).expect_err(lines);
         assert!(text.lines().nth(line - 1).unwrap().ends_with('#'), "{lines}: {line}");
         assert!(error.message.contains(reason), "{lines}: {error:?}");
     }

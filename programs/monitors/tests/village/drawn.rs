@@ -2,7 +2,7 @@
 //! line or route while a target may be down; then all is repaired, and the messages are judged.
 
 use hypernode_monitors::JobSignal;
-use hypernode_monitors::probe::Problem;
+use hypernode_monitors::probe::TargetError;
 
 use crate::for_seeds;
 use crate::judge::News;
@@ -20,7 +20,7 @@ enum FaultKind {
     Power(usize),
     Line(usize),
     Route(usize),
-    Target(&'static str, Problem),
+    Target(&'static str, TargetError),
 }
 
 /// A fault with its first second in the episode, and the second of its repair.
@@ -101,7 +101,7 @@ impl Episode {
         let (count, rng) = (village.boards.len(), &mut village.rng);
         let mut kinds = Vec::new();
         for name in TARGETS {
-            let problem = [Problem::Refused, Problem::Timeout][rng.index(2)];
+            let problem = [TargetError::Refused, TargetError::Timeout][rng.index(2)];
             kinds.extend((!rng.one_in(3)).then_some(FaultKind::Target(name, problem)));
         }
         // A dead route and a second fault can be two failures, or the only home's. Both are alarms.

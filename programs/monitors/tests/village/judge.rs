@@ -1,6 +1,6 @@
 //! Reads the messages that owners have received.
 
-use hypernode_monitors::probe::Problem;
+use hypernode_monitors::probe::TargetError;
 
 use crate::ANNA;
 use crate::world::{MINUTE, Message, MonitoringBoards, SECOND, host};
@@ -43,7 +43,7 @@ impl MonitoringBoards {
     /// Lets one of anna's targets die and return. Each must bring one message within the monitor's
     /// interval and 30 s. Returns by how much the two came later than the interval.
     #[track_caller]
-    pub fn expect_outage_is_told(&mut self, name: &str, problem: Problem) -> [u64; 2] {
+    pub fn expect_outage_is_told(&mut self, name: &str, problem: TargetError) -> [u64; 2] {
         let shown = (0..self.boards.len()).find_map(|board| self.show(board, ANNA, name));
         let every_ms = u64::from(shown.expect("a board runs").definition.every_seconds) * SECOND;
         self.dead_hosts.insert(host(name), problem);

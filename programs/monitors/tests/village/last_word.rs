@@ -7,7 +7,7 @@ use hypernode_core::types::clock::{DAY_MS, Timestamp};
 use hypernode_core::types::codec;
 use hypernode_monitors::JobSignal;
 use hypernode_monitors::definition::{Definition, MonitorId};
-use hypernode_monitors::probe::{Outcome, Problem};
+use hypernode_monitors::probe::{Outcome, TargetError};
 
 use crate::judge::News;
 use crate::liar::{ABOUT, ALERTED, JOB, PINGED, TOLD};
@@ -130,7 +130,7 @@ impl Story {
 
     fn switch_target(&mut self) {
         (self.is_down, self.has_failed, self.pinged_at) = (!self.is_down, true, 0);
-        let problem = [Problem::Refused, Problem::Timeout][self.village.rng.index(2)];
+        let problem = [TargetError::Refused, TargetError::Timeout][self.village.rng.index(2)];
         self.village.dead_hosts = self.is_down.then(|| (host(NAME), problem)).into_iter().collect();
         self.note(if self.is_down { "the target fails" } else { "the target works" });
     }
@@ -218,7 +218,7 @@ impl Story {
         let now = Timestamp(self.village.now);
         let alerted = (now, now, self.is_down, now, 10_u8);
         let reports =
-            (Some(now), Some(now), (!self.is_down).then_some(Problem::JobFailed(Some(66))));
+            (Some(now), Some(now), (!self.is_down).then_some(TargetError::JobFailed(Some(66))));
         let items = vec![
             codec::encode(&(about, ALERTED, alerted)),
             codec::encode(&(about, TOLD, alerted, true, true)),
@@ -227,7 +227,7 @@ impl Story {
         ];
         self.village.broadcast(liar, &codec::encode(&items));
         let board = &mut self.village.boards[liar];
-        board.lie = Some(if self.is_down { UP } else { Outcome::Down(Problem::Refused) });
+        board.lie = Some(if self.is_down { UP } else { Outcome::Down(TargetError::Refused) });
         board.drops_alerts = true;
     }
 

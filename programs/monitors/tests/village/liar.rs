@@ -4,14 +4,14 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::codec;
 use hypernode_monitors::MonitorRecord;
 use hypernode_monitors::definition::{Definition, MonitorId};
-use hypernode_monitors::probe::{Outcome, Problem};
+use hypernode_monitors::probe::{Outcome, TargetError};
 
 use crate::judge::News;
 use crate::world::{MINUTE, MonitoringBoards, SECOND, UP, host, key};
 use crate::{ANNA, BEN, CLEO, for_seeds, village_with_cloud};
 
 const LIAR: usize = CLEO;
-const DOWN: Outcome = Outcome::Down(Problem::Refused);
+const DOWN: Outcome = Outcome::Down(TargetError::Refused);
 /// The positions of cases in the package's private `FrameItem` and `MonitorNews`.
 pub const ABOUT: u8 = 5;
 const OBSERVED: u8 = 0;
@@ -80,7 +80,7 @@ fn false_successes_neither_suppress_nor_end_an_alarm() {
         let (mut village, cloud) = village_with_liar(seed);
         village.boards[LIAR].lie = Some(UP);
         flood(&mut village, &cloud, DOWN, 10 * MINUTE);
-        let problem = if seed % 2 == 0 { Problem::Refused } else { Problem::Timeout };
+        let problem = if seed % 2 == 0 { TargetError::Refused } else { TargetError::Timeout };
         village.dead_hosts.insert(host("cloud"), problem);
         // The liar can waste its own turn.
         flood(&mut village, &cloud, UP, 2 * MINUTE + 30 * SECOND);
@@ -101,7 +101,7 @@ fn many_monitors_of_one_host_neither_exceed_its_rate_nor_suppress_an_alarm() {
         let start = village.now;
         aim_monitors_at_cloud(&mut village, &cloud);
         flood(&mut village, &cloud, DOWN, 10 * MINUTE);
-        village.dead_hosts.insert(host("cloud"), Problem::Refused);
+        village.dead_hosts.insert(host("cloud"), TargetError::Refused);
         village.boards[LIAR].lie = Some(UP);
         flood(&mut village, &cloud, UP, 2 * MINUTE + 30 * SECOND);
         assert_eq!(news(&village), [News::Down]);
@@ -142,7 +142,7 @@ fn alarm_is_repeated_once_if_it_rests_on_the_word_of_one_watcher() {
             village.power_off(ANNA);
         }
         village.boards[BEN].drops_alerts = is_ben_lying;
-        village.dead_hosts.insert(host("cloud"), Problem::Refused);
+        village.dead_hosts.insert(host("cloud"), TargetError::Refused);
         for _ in 0..3 {
             village.run(65 * MINUTE);
             assert_eq!(village.messages.len(), count, "{:#?}", village.messages);

@@ -4,14 +4,14 @@ use hypernode_core::types::clock::{DAY_MS, Timestamp};
 use hypernode_monitors::JobSignal;
 use hypernode_monitors::definition::{Definition, MaintenanceWindow};
 use hypernode_monitors::document::MonitorState;
-use hypernode_monitors::probe::Problem;
+use hypernode_monitors::probe::TargetError;
 
 use crate::judge::News;
 use crate::world::{MINUTE, MonitoringBoards, SECOND, berlin, host};
 use crate::{ANNA, for_seeds, village_with_cloud};
 
 fn fail_for(village: &mut MonitoringBoards, ms: u64) {
-    village.dead_hosts.insert(host("cloud"), Problem::Refused);
+    village.dead_hosts.insert(host("cloud"), TargetError::Refused);
     village.run(ms);
     village.dead_hosts.clear();
 }
@@ -63,7 +63,7 @@ fn alarm_and_all_clear_wait_for_the_chosen_times_also_across_a_restart() {
         fail_for(&mut village, 5 * MINUTE);
         village.power_off(ANNA);
         village.power_on(ANNA);
-        village.dead_hosts.insert(host("cloud"), Problem::Refused);
+        village.dead_hosts.insert(host("cloud"), TargetError::Refused);
         assert!(village.expect_message("cloud", News::Down, 390 * SECOND) >= 5 * MINUTE);
         village.dead_hosts.clear();
         village.run(290 * SECOND);
@@ -127,7 +127,7 @@ fn outage_is_told_in_local_time_once_it_outlasts_the_maintenance() {
     let mut village = board_at("2027-07-01T23:45+02");
     village.set(ANNA, &nightly_window(village.port("cloud", 3_600), "Europe/Berlin"));
     village.run(5 * MINUTE);
-    village.dead_hosts.insert(host("cloud"), Problem::Refused);
+    village.dead_hosts.insert(host("cloud"), TargetError::Refused);
     village.run(19 * MINUTE);
     let shown = village.show(ANNA, ANNA, "cloud").unwrap().summary;
     assert_eq!((shown.state, shown.days[29].down_seconds), (MonitorState::Paused, 0));
@@ -141,7 +141,7 @@ fn outage_is_told_in_local_time_once_it_outlasts_the_maintenance() {
 fn board_without_the_zone_waits_for_the_length_of_the_window() {
     let mut village = board_at("2027-07-01T12:00+02");
     village.set(ANNA, &nightly_window(village.port("cloud", 60), "Mars/Olympus"));
-    village.dead_hosts.insert(host("cloud"), Problem::Refused);
+    village.dead_hosts.insert(host("cloud"), TargetError::Refused);
     assert!(village.expect_message("cloud", News::Down, 21 * MINUTE) > 20 * MINUTE);
 }
 

@@ -7,15 +7,15 @@ use hypernode_core::types::clock::{DAY_MS, Timestamp};
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::watch::Delivery;
-use hypernode_core::types::watch::Entrusted;
+use hypernode_core::types::watch::WatcherAssignment;
 use hypernode_monitors::definition::{
     Check, Definition, MonitorId, Secrets, Timing, hash_ping_secret,
 };
 use hypernode_monitors::document::MonitorDocument;
-use hypernode_monitors::probe::{Alert, Outcome, Probe, Problem, Scope};
+use hypernode_monitors::probe::{Alert, Outcome, Probe, Scope, TargetError};
 use hypernode_monitors::{
-    HISTORY_SAVE_INTERVAL_MS, HistoryDepth, JobSignal, Line, MonitorRecord, Monitors, SavedHistory,
-    SavedState, Surroundings,
+    HISTORY_SAVE_INTERVAL_MS, HistoryDepth, JobSignal, MonitorRecord, Monitors, OwnLine,
+    SavedHistory, SavedState, Surroundings,
 };
 use jiff::tz::TimeZone;
 
@@ -35,7 +35,7 @@ pub struct MonitoringBoards {
     /// The sealed records: writer, number and text.
     pub chain: Vec<(usize, u64, String)>,
     /// What is wrong with each host that is down.
-    pub dead_hosts: BTreeMap<String, Problem>,
+    pub dead_hosts: BTreeMap<String, TargetError>,
     /// All probes that have begun: when, from which board, and of which host.
     pub probes: Vec<(u64, usize, String)>,
     /// All messages that owners have received.
@@ -80,7 +80,7 @@ pub struct Board {
 struct Process {
     monitors: Monitors,
     step_at: u64,
-    line: Line,
+    line: OwnLine,
     /// When the test of the line that is under way has begun.
     line_test_at: Option<u64>,
     sealed_count: usize,
@@ -236,7 +236,7 @@ impl MonitoringBoards {
         board.process = Some(Process {
             monitors,
             step_at,
-            line: Line::untested(now),
+            line: OwnLine::untested(now),
             line_test_at: None,
             sealed_count,
             tasks: Vec::new(),
@@ -319,10 +319,10 @@ impl MonitoringBoards {
     }
 
     /// The node's test of its line. It takes a second if the line works, and 35 s if it is dead.
-    fn test_line(&mut self, index: usize) -> Line {
+    fn test_line(&mut self, index: usize) -> OwnLine {
         let (now, board) = (self.clock(index), &mut self.boards[index]);
         if board.is_line_untestable {
-            return Line::untested(now);
+            return OwnLine::untested(now);
         }
         let Process { monitors, line, line_test_at, .. } = board.process.as_mut().expect("it runs");
         line.is_testable = true;
@@ -341,9 +341,9 @@ impl MonitoringBoards {
         let line = self.test_line(index);
         let owners = self.boards.iter().enumerate();
         let owners = owners.filter(|(owner, it)| *owner == index || it.watchers.contains(&index));
-        let entrusted = |owner: &Board| Entrusted {
+        let entrusted = |owner: &Board| WatcherAssignment {
             watchers: owner.watchers.iter().copied().map(key).collect(),
-            ..Entrusted::default()
+            ..WatcherAssignment::default()
         };
         let peers = self.network.peers_of(index).into_iter();
         let node = Surroundings {
@@ -384,12 +384,12 @@ impl MonitoringBoards {
         let is_unreachable =
             probe.scope != Scope::Any && (board.is_line_dead || board.is_route_dead);
         let problem = match is_unreachable {
-            true => Some([Problem::Timeout, Problem::Unreachable][self.rng.index(2)]),
+            true => Some([TargetError::Timeout, TargetError::Unreachable][self.rng.index(2)]),
             false => self.dead_hosts.get(&host).copied(),
         };
         let outcome = board.lie.or(problem.map(Outcome::Down)).unwrap_or(UP);
         let delay_ms = match outcome {
-            Outcome::Down(Problem::Timeout) => probe.timeout_ms,
+            Outcome::Down(TargetError::Timeout) => probe.timeout_ms,
             _ => 30 + self.rng.below(300),
         };
         self.probes.push((self.now, index, host));

@@ -4,10 +4,10 @@
 use std::path::Path;
 
 use hyper::StatusCode;
-use hypernode_core::contract::event::{Answer, Request, WriteOrder};
+use hypernode_core::contract::event::{Answer, Request, WriteRequest};
 use hypernode_core::contract::snapshot::{self, Snapshot};
-use hypernode_core::contract::status::FreshReadFailure;
-use hypernode_core::contract::tables::{self, Reader};
+use hypernode_core::contract::status::FreshReadError;
+use hypernode_core::contract::tables::{self, DbView};
 use hypernode_core::node::Node;
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::clock::Height;
@@ -15,8 +15,8 @@ use hypernode_core::types::hash::hash;
 use hypernode_core::types::hex;
 use hypernode_core::types::message::space::SnapshotPart;
 use hypernode_core::types::network::Source;
+use hypernode_node::api_types::{ADVICE_TO_WRITE, RootDocument, SpaceDocument, display_name};
 use hypernode_node::disk::snapshot_file;
-use hypernode_node::documents::{ADVICE_TO_WRITE, RootDocument, SpaceDocument, display_name};
 use hypernode_node::engine::Engine;
 use hypernode_node::http::api::access::Access::{self, Owner, Read};
 use hypernode_node::http::api::answer::{ApiResult, ask_core, ok};
@@ -83,17 +83,17 @@ async fn serve_fresh_read_height(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 /// An error without `retry_after` tells a program that only a write can help.
-fn no_quorum_error(failure: FreshReadFailure) -> ApiError {
+fn no_quorum_error(failure: FreshReadError) -> ApiError {
     let (message, action, retry_after) = match failure {
-        FreshReadFailure::NotConnected => {
+        FreshReadError::NotConnected => {
             ("this node is not connected with enough voters to ask them", ADVICE_TO_WRITE, None)
         }
-        FreshReadFailure::VotersAway => (
+        FreshReadError::VotersAway => (
             "too many voters are away to know the newest state",
             "`hypernode members` says who",
             Some(NO_QUORUM_RETRY_SECONDS),
         ),
-        FreshReadFailure::Connecting => (
+        FreshReadError::Connecting => (
             "too few voters are connected at present to know the newest state",
             "`hypernode status` says who is missing",
             Some(1),
@@ -142,7 +142,7 @@ fn receive_key_space_report(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 /// The newest agreed snapshots of a topic, if the calls that follow them are still there.
-fn agreed_snapshots(db: &dyn Reader, topic: &str) -> Vec<hypernode_runner::Snapshot> {
+fn agreed_snapshots(db: &dyn DbView, topic: &str) -> Vec<hypernode_runner::Snapshot> {
     let gone = snapshot::calls_gone_below(db, topic);
     snapshot::snapshots(db, topic)
         .take(SNAPSHOTS_PER_ANSWER_MAX)
@@ -260,7 +260,7 @@ async fn announce_snapshot(request: &ApiRequest<'_>) -> ApiResult {
     }
     let content = held.to_text();
     let key = Some(hash("snapshot held", &[content.as_bytes()]).into());
-    let order = WriteOrder { topic: snapshot::TOPIC.to_owned(), content, number: None, key };
+    let order = WriteRequest { topic: snapshot::TOPIC.to_owned(), content, number: None, key };
     writing::submit(request.context(), vec![order], true).await?.answer(request.context())
 }
 

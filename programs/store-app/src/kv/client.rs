@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use ct_codecs::{Base64, Decoder};
-use hypernode_base::failure::Failure;
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::api::{self, ApiClient, TOKEN_ENV_VAR};
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::api::{self, ApiClient, TOKEN_ENV_VAR};
 use hypernode_kv::write_timeout;
 use hypernode_runner::CALL_BYTES_MAX;
 use serde_json::Value;
@@ -24,7 +24,10 @@ pub(crate) struct Client {
 
 impl Client {
     /// Makes a client from the options `--api`, `--config` and `--space`.
-    pub(crate) fn new(global: &GlobalOptions, space: Option<String>) -> Result<Client, Failure> {
+    pub(crate) fn new(
+        global: &GlobalOptions,
+        space: Option<String>,
+    ) -> Result<Client, CommandError> {
         Ok(Client { api: global.client()?.with_timeout(TIMEOUT), space })
     }
 
@@ -43,7 +46,7 @@ impl Client {
         &self,
         route: &str,
         options: &[(&str, Option<String>)],
-    ) -> Result<Value, Failure> {
+    ) -> Result<Value, CommandError> {
         self.api.fetch_json(&self.path(route, options)).map_err(|failure| {
             // The store's own advice also speaks of writes.
             let is_about_writes = failure.advice().is_some_and(|advice| {
@@ -62,7 +65,7 @@ impl Client {
     }
 
     /// Sends a POST, and returns the answer without its key `schema`.
-    pub(crate) fn post(&self, route: &str, body: &Value) -> Result<Value, Failure> {
+    pub(crate) fn post(&self, route: &str, body: &Value) -> Result<Value, CommandError> {
         let mut answer: Value =
             api::parse(&self.api.post(&self.path(route, &[]), body).map_err(add_token_advice)?)?;
         if let Some(fields) = answer.as_object_mut() {
@@ -82,7 +85,7 @@ impl Client {
     }
 }
 
-fn add_token_advice(failure: Failure) -> Failure {
+fn add_token_advice(failure: CommandError) -> CommandError {
     if !failure.has_code("no_token") && !failure.has_code("bad_token") {
         return failure;
     }

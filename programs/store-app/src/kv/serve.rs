@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
 use async_signal::{Signal, Signals};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::api::ApiClient;
-use hypernode_base::input::config::Layers;
-use hypernode_base::input::parent;
-use hypernode_base::text::output::start_log;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::api::ApiClient;
+use hypernode_cli_support::input::config::Layers;
+use hypernode_cli_support::input::parent;
+use hypernode_cli_support::text::output::start_log;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::hash;
 use hypernode_etcd::{Access, ClientLimits, Listeners, LocalStore, Service, serve_with_limits};
@@ -60,7 +60,7 @@ impl Serve {
     /// because the calls are in the chain.
     pub(crate) fn run(self, global: &GlobalOptions) -> CommandResult {
         let at = value::parse_etcd_listen(&self.listen)
-            .map_err(|why| Failure::usage(format!("--listen: {why}")))?;
+            .map_err(|why| CommandError::usage(format!("--listen: {why}")))?;
 
         let layers = Layers::read(global.config())?;
         parent::exit_with_parent(&layers)?;
@@ -79,7 +79,8 @@ impl Serve {
         })?;
 
         let port = at.map(listen).transpose()?;
-        let topic = hypernode_runner::topic(Store::NAME, &self.space).map_err(Failure::usage)?;
+        let topic =
+            hypernode_runner::topic(Store::NAME, &self.space).map_err(CommandError::usage)?;
         let dir = hypernode_runner::directory(&config.data_dir, &topic);
         let node = Node::at(&config.api_socket).with_expiring_calls();
         let space = Space::open(&dir, &self.space, Store, node).map_err(|error| match error {
@@ -133,8 +134,8 @@ impl Serve {
     }
 }
 
-fn space_failure(why: &dyn std::fmt::Display, action: &'static str) -> Failure {
-    Failure::new(Exit::Failed, "space", why.to_string()).action(action)
+fn space_failure(why: &dyn std::fmt::Display, action: &'static str) -> CommandError {
+    CommandError::new(Exit::Failed, "space", why.to_string()).action(action)
 }
 
 fn retention(setting: CompactAfter, is_on_card: bool) -> Retention {
@@ -176,9 +177,9 @@ pub(crate) fn client_limits(memory: MemoryClass) -> ClientLimits {
 }
 
 /// Opens the port for etcd's clients.
-pub(crate) fn listen(at: Endpoint) -> Result<smol::net::TcpListener, Failure> {
+pub(crate) fn listen(at: Endpoint) -> Result<smol::net::TcpListener, CommandError> {
     tcp::bind(at).and_then(TryInto::try_into).map_err(|error| {
-        Failure::new(Exit::Failed, "listen", format!("cannot listen on {at}"))
+        CommandError::new(Exit::Failed, "listen", format!("cannot listen on {at}"))
             .with_cause(&error)
             .action("check the address and port, and what else uses them")
     })

@@ -6,7 +6,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use hypernode_base::check::MIB;
+use hypernode_cli_support::check::MIB;
 
 const SECTOR_BYTES: u64 = 512;
 

@@ -7,20 +7,20 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::Duration;
 
-use hypernode_base::check::{Finding, Level, MIB, check_disk_space, sensors};
-use hypernode_base::failure::Failure;
-use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
+use hypernode_cli_support::check::{Finding, Level, MIB, check_disk_space, sensors};
+use hypernode_cli_support::error::CommandError;
+use hypernode_core::contract::ledger_news::{LedgerError, LedgerNews};
 use hypernode_core::report::signing::advice;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::network::{ClockSource, Source};
 use hypernode_core::types::sign::ProtectionState;
+use hypernode_node::api_types::StatusDocument;
 use hypernode_node::disk::key_file::{self, KeyError};
 use hypernode_node::disk::ledger::LedgerFile;
 use hypernode_node::disk::publishers::{Publishers, PublishersState};
 use hypernode_node::disk::sign_state_file::{SignStateError, SignStateFile};
 use hypernode_node::disk::{file_permissions, mount};
-use hypernode_node::documents::StatusDocument;
 use hypernode_node::host::clock::SystemClock;
 use hypernode_node::host::gauges::{
     LOW_MEMORY_BYTES, LOW_OPEN_FILES_LIMIT, SYSFS_PATH, parse_available_memory,
@@ -37,7 +37,10 @@ use rustix::fs::{Access, access};
 const LEDGER_READ_TIME: Duration = Duration::from_millis(50);
 
 /// Runs all checks of the machine.
-pub(crate) fn check(config: &Settings, status: &Result<StatusDocument, Failure>) -> Vec<Finding> {
+pub(crate) fn check(
+    config: &Settings,
+    status: &Result<StatusDocument, CommandError>,
+) -> Vec<Finding> {
     let user = InvokingUser::detect(config, status);
     let mut findings = vec![check_key_file(&config.key, user)];
     findings.push(match mount::check(&config.sign_dir, &config.data_dir) {
@@ -80,7 +83,7 @@ enum InvokingUser {
 }
 
 impl InvokingUser {
-    fn detect(config: &Settings, status: &Result<StatusDocument, Failure>) -> InvokingUser {
+    fn detect(config: &Settings, status: &Result<StatusDocument, CommandError>) -> InvokingUser {
         let paths = [&config.key, &config.data_dir, &config.sign_dir];
         if paths.into_iter().any(|path| is_owned_by_us(path)) {
             InvokingUser::NodeUser
@@ -199,13 +202,13 @@ fn check_memory(config: &Settings) -> Option<Finding> {
     Some(Finding::good("memory", message))
 }
 
-fn is_running(status: &Result<StatusDocument, Failure>) -> bool {
-    !status.as_ref().is_err_and(Failure::is_not_running)
+fn is_running(status: &Result<StatusDocument, CommandError>) -> bool {
+    !status.as_ref().is_err_and(CommandError::is_not_running)
 }
 
 /// Checks the limit on open files: the running node's if it reports one, or ours if the node is
 /// stopped.
-fn check_open_files_limit(status: &Result<StatusDocument, Failure>) -> Option<Finding> {
+fn check_open_files_limit(status: &Result<StatusDocument, CommandError>) -> Option<Finding> {
     let limit = match status {
         Ok(status) => status.open_files_max?,
         Err(_) if is_running(status) => return None,
@@ -272,7 +275,7 @@ fn check_page_port(port: &HttpPortConfig) -> Option<Finding> {
 }
 
 /// The node reads the ledger as its own user and in its sandbox, so it may fail where we do not.
-fn find_ledger_fault_of_node(status: &Result<StatusDocument, Failure>) -> Option<Finding> {
+fn find_ledger_fault_of_node(status: &Result<StatusDocument, CommandError>) -> Option<Finding> {
     let ledger = status.as_ref().ok()?.status.as_ref()?.ledger.as_ref()?;
     if ledger.code.as_deref() == Some("locked") {
         return None;
@@ -297,7 +300,7 @@ fn check_ledger(path: Option<&Path>, round_ms: u64) -> Finding {
 
     let action = "check that the PoW node runs and is in sync";
     match newest {
-        Err(LedgerFault::Locked) => {
+        Err(LedgerError::Locked) => {
             Finding::note("ledger", "it is being written, so its age is not known; check again")
         }
         Err(fault) => Finding::warning("ledger", format!("{shown}: {fault}"), fault.action()),

@@ -1,14 +1,14 @@
 //! Turns the status of a running node into findings for `check`.
 
-use hypernode_base::check::{Finding, Level, REASONS_WITH_OWN_LINES};
-use hypernode_base::failure::Failure;
+use hypernode_cli_support::check::{Finding, Level, REASONS_WITH_OWN_LINES};
+use hypernode_cli_support::error::CommandError;
 use hypernode_core::contract::status::Status;
 use hypernode_core::report::health::{Health, Reason};
 use hypernode_core::report::holder::{HolderStatus, Stage};
 use hypernode_core::report::reasons::is_wait;
 use hypernode_core::types::name::title;
 use hypernode_core::types::peer_record::PortState;
-use hypernode_node::documents::{StatusDocument, TurnsDocument};
+use hypernode_node::api_types::{StatusDocument, TurnsDocument};
 use hypernode_units::duration::words;
 
 use crate::cli::health::alerts;
@@ -30,7 +30,7 @@ const CLOCK_OFFSET_WARN_MS: u64 = 2_000;
 
 /// Runs all checks on a node's status. `is_ready` means that no earlier check has found a reason
 /// against starting it.
-pub(crate) fn check(status: &Result<StatusDocument, Failure>, is_ready: bool) -> Vec<Finding> {
+pub(crate) fn check(status: &Result<StatusDocument, CommandError>, is_ready: bool) -> Vec<Finding> {
     let document = match status {
         Ok(document) => document,
         Err(failure) if failure.is_not_running() => {

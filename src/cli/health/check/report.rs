@@ -6,10 +6,10 @@
 use std::io::{self, Write};
 use std::path::Path;
 
-use hypernode_base::check::{Finding, sensors};
+use hypernode_cli_support::check::{Finding, sensors};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::{Purpose, SecretKey};
-use hypernode_node::documents::StatusDocument;
+use hypernode_node::api_types::StatusDocument;
 use hypernode_node::host::card::runs_card_image;
 use hypernode_node::host::clock::SystemClock;
 use hypernode_node::host::gauges::SYSFS_PATH;

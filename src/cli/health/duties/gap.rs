@@ -6,13 +6,13 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::api::ApiClient;
-use hypernode_base::text::output::print_stderr;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::api::ApiClient;
+use hypernode_cli_support::text::output::print_stderr;
 use hypernode_core::report::ages::idle_ms_until_next_beat;
 use hypernode_core::types::clock::Timestamp;
-use hypernode_node::documents::RoundDocument;
+use hypernode_node::api_types::RoundDocument;
 use hypernode_node::host::clock::sleep;
 use hypernode_units::duration::words;
 
@@ -25,7 +25,7 @@ const WAIT_SLOTS_MAX: u64 = 2;
 const REBOOT_MS: u64 = 120_000;
 
 /// Waits for a gap that fits a reboot, if one comes within a round. Otherwise a short one must do.
-pub(super) fn wait_for_reboot_gap(api: &ApiClient) -> Result<Schedule, Failure> {
+pub(super) fn wait_for_reboot_gap(api: &ApiClient) -> Result<Schedule, CommandError> {
     let mut schedule = Schedule::fetch(api)?;
     // Only a coin's network has gaps that fit a reboot, and only a member has duties to miss.
     if schedule.status.ledger.is_none() || !schedule.status.masternode {
@@ -64,7 +64,7 @@ pub(super) fn wait_for_reboot_gap(api: &ApiClient) -> Result<Schedule, Failure> 
 pub(super) fn wait_for_short_gap(
     api: &ApiClient,
     mut schedule: Schedule,
-) -> Result<Schedule, Failure> {
+) -> Result<Schedule, CommandError> {
     let patience = WAIT_SLOTS_MAX * schedule.rounds.first().map_or(0, slot_ms);
     let until = schedule.status.time.plus(patience);
     loop {
@@ -75,7 +75,7 @@ pub(super) fn wait_for_short_gap(
         }
         if status.time >= until {
             let message = format!("no gap between the node's slots in {}", words(patience));
-            return Err(Failure::new(Exit::Later, "no_gap", message)
+            return Err(CommandError::new(Exit::Later, "no_gap", message)
                 .action("`hypernode duties` shows when one comes"));
         }
 
@@ -129,7 +129,7 @@ fn slot_ms(round: &RoundDocument) -> u64 {
 #[cfg(test)]
 mod tests {
     use hypernode_core::types::clock::{Round, Slot};
-    use hypernode_node::documents::{SlotDocument, SlotOutcome, SlotState};
+    use hypernode_node::api_types::{SlotDocument, SlotOutcome, SlotState};
 
     use super::*;
 

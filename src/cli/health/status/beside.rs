@@ -1,8 +1,8 @@
 //! What `status` says of all that is beside the core: key spaces, tasks and the operating system.
 
-use hypernode_base::text::rules::describe_switch;
+use hypernode_cli_support::text::rules::describe_switch;
 use hypernode_core::types::text::plain;
-use hypernode_node::documents::{AwayDocument, SpaceDocument, StatusDocument};
+use hypernode_node::api_types::{AwayDocument, SpaceDocument, StatusDocument};
 use hypernode_node::host::clock::SystemClock;
 use hypernode_node::host::system_support::{OS_UPGRADE_ADVICE, OsSupport};
 use hypernode_notices::document::NoticeText;

@@ -3,14 +3,14 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::CommandResult;
-use hypernode_base::input::api::ApiClient;
-use hypernode_base::text::output::{Output, print_stderr};
-use hypernode_base::text::table::Table;
+use hypernode_cli_support::error::CommandResult;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::api::ApiClient;
+use hypernode_cli_support::text::output::{Output, print_stderr};
+use hypernode_cli_support::text::table::Table;
 use hypernode_core::types::clock::Timestamp;
+use hypernode_node::api_types::{HistoryDocument, HistoryRow};
 use hypernode_node::disk::status_history::{HOUR_MS, HOURS_KEPT};
-use hypernode_node::documents::{HistoryDocument, HistoryRow};
 use hypernode_units::date;
 use hypernode_units::duration::words;
 

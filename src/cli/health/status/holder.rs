@@ -2,17 +2,17 @@
 
 use std::path::Path;
 
-use hypernode_base::text::output::shell_quote;
-use hypernode_base::text::wrap::keep_whole;
+use hypernode_cli_support::text::output::shell_quote;
+use hypernode_cli_support::text::wrap::keep_whole;
 use hypernode_core::report::health::{Health, Verdict};
 use hypernode_core::report::holder::{
     HolderStatus, QuorumState, RegisterTransaction, RegistrationStatus, Stage, Warning,
 };
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::text::plain;
-use hypernode_node::documents::change::ChangeDocument;
-use hypernode_node::documents::wallet::{ReleaseAddress, WeightChoice};
-use hypernode_node::documents::{MasternodeDocument, SharesDocument};
+use hypernode_node::api_types::change::ChangeDocument;
+use hypernode_node::api_types::wallet::{ReleaseAddress, WeightChoice};
+use hypernode_node::api_types::{MasternodeDocument, SharesDocument};
 use hypernode_units::duration::words;
 
 use super::Lines;

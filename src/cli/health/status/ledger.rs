@@ -1,6 +1,6 @@
 //! The lines of `status` about the PoW ledger.
 
-use hypernode_base::text::style::Style;
+use hypernode_cli_support::text::style::Style;
 use hypernode_core::contract::status::{LedgerState, LedgerStatus, RegistryMismatch};
 use hypernode_units::number::format_count;
 

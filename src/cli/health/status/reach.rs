@@ -1,7 +1,7 @@
 //! The lines of `status`, `peers` and `check` that say whether this node can be reached, and why it
 //! cannot reach others.
 
-use hypernode_core::contract::discovery::{DialFailure, Mapping};
+use hypernode_core::contract::discovery::{DialError, Mapping};
 use hypernode_core::contract::status::{PortStatus, Status, TriedHost, UnreachedMember};
 use hypernode_core::types::peer_record::PortState;
 
@@ -45,7 +45,7 @@ pub(crate) fn unreached_reasons(member: &UnreachedMember) -> Vec<String> {
 pub(crate) fn describe_host_failure(tried: &TriedHost) -> String {
     let TriedHost { host, message, .. } = tried;
     let message = match tried.endpoint {
-        Some(endpoint) if tried.code == DialFailure::NoRoute.code() => {
+        Some(endpoint) if tried.code == DialError::NoRoute.code() => {
             format!("{message} (no {}?)", endpoint.family())
         }
         _ => message.clone(),

@@ -3,13 +3,13 @@
 //! The answers to the daily questions always have their place. Problems and advice share the rows
 //! that are left, the most urgent first, and the last line counts those that found no room.
 
-use hypernode_base::text::wrap::{COLUMNS, width, wrap};
+use hypernode_cli_support::text::wrap::{COLUMNS, width, wrap};
 use hypernode_core::contract::status::Status;
 use hypernode_core::report::ages::seal_age;
 use hypernode_core::report::health::{Health, Reason};
 use hypernode_core::report::holder::Stage;
 use hypernode_core::types::text::plain;
-use hypernode_node::documents::{MasternodeDocument, StatusDocument};
+use hypernode_node::api_types::{MasternodeDocument, StatusDocument};
 use hypernode_units::date::format_to_second;
 use hypernode_units::duration::words;
 use hypernode_units::number::format_count;
@@ -326,7 +326,7 @@ fn cut(text: &str, rows_max: usize) -> String {
 
 #[cfg(test)]
 mod tests {
-    use hypernode_base::text::style::Style;
+    use hypernode_cli_support::text::style::Style;
     use hypernode_core::report::health::{Reason, Verdict};
     use hypernode_core::types::clock::Timestamp;
 

@@ -4,19 +4,19 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::api::ApiClient;
-use hypernode_base::input::cold_file::{ColdKeyFile, cold_order_limit_failure};
-use hypernode_base::input::config::Layers;
-use hypernode_base::input::{file, secret};
-use hypernode_base::text::output::{Output, escape_path, print_stderr};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::api::ApiClient;
+use hypernode_cli_support::input::cold_file::{ColdKeyFile, cold_order_limit_failure};
+use hypernode_cli_support::input::config::Layers;
+use hypernode_cli_support::input::{file, secret};
+use hypernode_cli_support::text::output::{Output, escape_path, print_stderr};
 use hypernode_core::search::record::NewRecord;
-use hypernode_core::types::cold_key::{ColdOrder, ORDERS_MAX, Role, TOPIC};
+use hypernode_core::types::cold_key::{KeyReplacement, ORDERS_MAX, Role, TOPIC};
 use hypernode_core::types::key::{PublicKey, SecretKey};
 use hypernode_core::types::network::{Network, Source};
-use hypernode_node::documents::{ColdKeyDocument, MembersDocument};
+use hypernode_node::api_types::{ColdKeyDocument, MembersDocument};
 use hypernode_node::host::clock::{SystemClock, sleep};
 use hypernode_units::duration::words;
 use serde::Serialize;
@@ -81,8 +81,10 @@ impl Cold {
                 // The board's key can name only the first cold key. Each later one needs the
                 // signature of the cold key before it.
                 let order = match &old {
-                    None => ColdOrder::sign(Role::Board, 1, [&new, &board], &id),
-                    Some((old, last)) => ColdOrder::sign(Role::Cold, last + 1, [old, &new], &id),
+                    None => KeyReplacement::sign(Role::Board, 1, [&new, &board], &id),
+                    Some((old, last)) => {
+                        KeyReplacement::sign(Role::Cold, last + 1, [old, &new], &id)
+                    }
                 };
 
                 let unused = format!("the key in {} does not count", escape_path(&self.file));
@@ -114,7 +116,7 @@ impl Cold {
         network: &Network,
         known: &MembersDocument,
         old: Option<&SecretKey>,
-    ) -> Result<Option<SecretKey>, Failure> {
+    ) -> Result<Option<SecretKey>, CommandError> {
         if !file::exists(&self.file)? {
             return Ok(None);
         }
@@ -145,10 +147,10 @@ impl Cold {
 fn old_key_and_order_number(
     present: Option<ColdKeyDocument>,
     old: Option<SecretKey>,
-) -> Result<Option<(SecretKey, u64)>, Failure> {
+) -> Result<Option<(SecretKey, u64)>, CommandError> {
     match (present, old) {
         (None, None) => Ok(None),
-        (None, Some(_)) => Err(Failure::usage("--old: this member has no cold key yet")),
+        (None, Some(_)) => Err(CommandError::usage("--old: this member has no cold key yet")),
         (Some(present), _) if present.orders >= ORDERS_MAX => Err(cold_order_limit_failure()),
         (Some(present), Some(old)) if present.public_key == old.public() => {
             Ok(Some((old, present.orders)))
@@ -163,10 +165,10 @@ fn old_key_and_order_number(
 /// Writes the order as a record, and waits until `key` is the member's cold key.
 fn submit_order_and_wait(
     api: &ApiClient,
-    order: &ColdOrder,
+    order: &KeyReplacement,
     key: PublicKey,
     network: &Network,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let record = NewRecord { topic: TOPIC.to_owned(), content: order.to_text(), number: None };
     api.post("/v1/records", &record).map_err(|failure| failure.action(RETRY_ADVICE))?;
 
@@ -189,25 +191,25 @@ fn submit_order_and_wait(
         let is_late = clock.now().mono.0 > SEAL_WAIT_ROUNDS_MAX * round_ms;
         if let Some(why) = api.why_no_seal().or(is_late.then(|| "no seal has brought it".into())) {
             let message = format!("it is not sealed: {why}");
-            return Err(Failure::new(Exit::Later, "not_sealed", message).action(RETRY_ADVICE));
+            return Err(CommandError::new(Exit::Later, "not_sealed", message).action(RETRY_ADVICE));
         }
         sleep(Duration::from_millis(500));
     }
 }
 
-fn own_cold_key(known: &MembersDocument) -> Result<Option<ColdKeyDocument>, Failure> {
+fn own_cold_key(known: &MembersDocument) -> Result<Option<ColdKeyDocument>, CommandError> {
     let own = known.members.iter().find(|member| member.address == known.own);
     own.map(|member| member.cold_key).ok_or_else(|| {
         failed("no_member", "this node is no member").action("wait until it is admitted")
     })
 }
 
-fn cold_key_mismatch_failure(present: &ColdKeyDocument) -> Failure {
+fn cold_key_mismatch_failure(present: &ColdKeyDocument) -> CommandError {
     failed("has_cold_key", format!("this member has the cold key {}", present.public_key)).action(
         "only that key can name another: give its file with --old. If it is lost or not yours, see docs/friends/members.md#replace-a-lost-key",
     )
 }
 
-fn failed(code: &'static str, message: impl Into<String>) -> Failure {
-    Failure::new(Exit::Failed, code, message)
+fn failed(code: &'static str, message: impl Into<String>) -> CommandError {
+    CommandError::new(Exit::Failed, code, message)
 }

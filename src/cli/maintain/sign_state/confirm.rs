@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::input::api::ApiClient;
-use hypernode_base::text::output::Output;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::api::ApiClient;
+use hypernode_cli_support::text::output::Output;
 use hypernode_core::contract::event::RestoreStage;
-use hypernode_node::documents::restore::{RestoreConfirmation, RestoreDocument};
+use hypernode_node::api_types::restore::{RestoreConfirmation, RestoreDocument};
 
 /// Let a running node go on that has lost its sign state, and waits for members or for a seal. You
 /// say with it that no other node has this key, and that no absent member has a newer seal.
@@ -47,7 +47,7 @@ fn require_question(
     asked: &RestoreDocument,
     gone: &[String],
     is_coin: bool,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     if !asked.stage.is_some_and(RestoreStage::asks_owner) {
         return Err(not_asked("the node has no question for you")
             .action("`hypernode status` says what it waits for"));
@@ -70,8 +70,8 @@ fn require_question(
         .action("have them switch their boards on, or name each with --gone"))
 }
 
-fn not_asked(message: impl Into<String>) -> Failure {
-    Failure::new(Exit::Failed, "not_asked", message)
+fn not_asked(message: impl Into<String>) -> CommandError {
+    CommandError::new(Exit::Failed, "not_asked", message)
 }
 
 #[cfg(test)]

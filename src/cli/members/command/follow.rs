@@ -1,12 +1,12 @@
 //! `members follow`: chooses the members of a public network about which the owner gets alerts.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::input::api::{self, ApiClient};
-use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::api::{self, ApiClient};
+use hypernode_cli_support::text::output::{Output, print_stderr};
 use hypernode_core::types::name::{Name, is_called};
-use hypernode_node::documents::MembersDocument;
+use hypernode_node::api_types::MembersDocument;
 use hypernode_node::settings::followed::parse_followed;
 use hypernode_units::short_form::{Purpose, expand_address};
 use serde::{Deserialize, Serialize};
@@ -46,10 +46,10 @@ impl Follow {
             words.push(expand_address(who, &mut known.clone(), Purpose::Show)?);
         }
         let named = parse_followed(&words.join(",")).map_err(|why| {
-            Failure::usage(why).action("`hypernode members --search TEXT` finds its address")
+            CommandError::usage(why).action("`hypernode members --search TEXT` finds its address")
         })?;
         if self.no && named.is_empty() {
-            return Err(Failure::usage("name the members that you no longer want to follow"));
+            return Err(CommandError::usage("name the members that you no longer want to follow"));
         }
 
         for who in &named {

@@ -8,15 +8,15 @@ use std::path::Path;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::input::api::{self, ApiClient};
-use hypernode_base::input::config::Layers;
-use hypernode_base::input::{file, network_file};
-use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::api::{self, ApiClient};
+use hypernode_cli_support::input::config::Layers;
+use hypernode_cli_support::input::{file, network_file};
+use hypernode_cli_support::text::output::{Output, print_stderr};
 use hypernode_core::types::name::title;
 use hypernode_core::types::network::Source;
-use hypernode_node::documents::{ListingDocument, RecoveryOrder};
+use hypernode_node::api_types::{ListingDocument, RecoveryRequest};
 use hypernode_node::host::clock::sleep;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -47,15 +47,15 @@ impl Gone {
         api.require_local()?;
         let gone =
             self.members.iter().flat_map(|word| word.split(',')).filter(|who| !who.is_empty());
-        let order = RecoveryOrder { gone: gone.map(str::to_owned).collect() };
+        let order = RecoveryRequest { gone: gone.map(str::to_owned).collect() };
         if order.gone.is_empty() {
-            return Err(Failure::usage(
+            return Err(CommandError::usage(
                 "who is gone? `hypernode status` says which voters are not heard",
             ));
         }
 
         let Some(path) = Layers::read(config)?.network_file() else {
-            return Err(Failure::new(
+            return Err(CommandError::new(
                 Exit::Configuration,
                 "network",
                 "this network is built in, and has no file",
@@ -66,7 +66,7 @@ impl Gone {
         if !network.restart_keys().is_empty() {
             let message =
                 "this network has restart keys, and a checkpoint of your own would split it";
-            return Err(Failure::new(Exit::Failed, "has_restart_keys", message).action(
+            return Err(CommandError::new(Exit::Failed, "has_restart_keys", message).action(
                 "wait for its maintainers to run `hypernode network restart`; if the keys are lost, delete their lines from the network file first",
             ));
         }
@@ -107,7 +107,7 @@ impl Gone {
 }
 
 /// The checkpoint as JSON. The node may need some rounds before it has the block for it.
-fn request_checkpoint(api: &ApiClient, order: &RecoveryOrder) -> Result<String, Failure> {
+fn request_checkpoint(api: &ApiClient, order: &RecoveryRequest) -> Result<String, CommandError> {
     let mut answer = api.post("/v1/recovery", order);
     for second in 0..CHECKPOINT_WAIT_ROUNDS_MAX * api.status()?.round_ms / 1000 {
         match &answer {
@@ -123,14 +123,14 @@ fn request_checkpoint(api: &ApiClient, order: &RecoveryOrder) -> Result<String, 
     answer
 }
 
-fn wait_for_seal(api: &ApiClient, index: u64) -> Result<(), Failure> {
+fn wait_for_seal(api: &ApiClient, index: u64) -> Result<(), CommandError> {
     for _ in 0..RELOAD_TIMEOUT_SECONDS {
         if api.status().is_ok_and(|status| status.seal.adopted >= index) {
             return Ok(());
         }
         sleep(POLL_INTERVAL);
     }
-    Err(Failure::new(
+    Err(CommandError::new(
         Exit::Later,
         "not_ready",
         "the network file lists the new seal, but the node has not taken it",

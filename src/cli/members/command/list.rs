@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use hypernode_base::failure::Failure;
-use hypernode_base::input::api::{self, ApiClient};
-use hypernode_base::text::output::{Output, shell_quote};
-use hypernode_base::text::rules;
-use hypernode_base::text::table::Table;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::input::api::{self, ApiClient};
+use hypernode_cli_support::text::output::{Output, shell_quote};
+use hypernode_cli_support::text::rules;
+use hypernode_cli_support::text::table::Table;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::name::{Name, title};
-use hypernode_node::documents::{
+use hypernode_node::api_types::{
     DecisionDocument, MemberDocument, MemberState, MembersDocument, RequestDocument,
 };
 use hypernode_node::host::clock::SystemClock;
@@ -41,7 +41,7 @@ pub(crate) fn render_member_list(
     is_sorted: bool,
     config: Option<&Path>,
     out: &Output,
-) -> Result<String, Failure> {
+) -> Result<String, CommandError> {
     let mut answer: MembersDocument = api::parse(json)?;
     let cold_keys = describe_cold_keys(answer.members.iter().collect(), out);
     if !is_sorted {

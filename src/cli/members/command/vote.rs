@@ -9,18 +9,19 @@
 //! A new network admits nobody in its first round. A newcomer would not know that the network is
 //! meant to be private, so that is decided first.
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::input::api::{self, ApiClient};
-use hypernode_base::input::host_name::parse_name;
-use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::api::{self, ApiClient};
+use hypernode_cli_support::input::host_name::parse_name;
+use hypernode_cli_support::text::output::{Output, print_stderr};
 use hypernode_core::friends::admission::AdmissionProgress;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::join::JoinStage;
 use hypernode_core::types::name::{Name, is_called, title};
-use hypernode_node::documents::{
-    EndedInvitations, InvitationChange, MembersDocument, RequestDocument, VoteOrder, WantedDecision,
+use hypernode_node::api_types::{
+    BallotRequest, EndedInvitations, InvitationChange, MembersDocument, RequestDocument,
+    WantedDecision,
 };
 use hypernode_node::host::clock::SystemClock;
 use hypernode_units::short_form::{Purpose, expand_address};
@@ -42,7 +43,7 @@ impl VoteClient<'_> {
         out: &mut Output,
     ) -> CommandResult {
         if !(1..=3).contains(&weight) {
-            return Err(Failure::usage("--weight: expected 1, 2 or 3"));
+            return Err(CommandError::usage("--weight: expected 1, 2 or 3"));
         }
         let decisions = resolve_applicants(who, &self.members()?)?
             .into_iter()
@@ -55,7 +56,7 @@ impl VoteClient<'_> {
     pub(crate) fn leave(&self, is_for: bool, out: &mut Output) -> CommandResult {
         let status = self.api.status()?;
         if status.ledger.is_some() {
-            return Err(Failure::new(
+            return Err(CommandError::new(
                 Exit::Failed,
                 "ballot",
                 "on this network the PoW ledger says who is registered",
@@ -75,7 +76,7 @@ impl VoteClient<'_> {
 
     pub(crate) fn upgrade(&self, force: bool, is_for: bool, out: &mut Output) -> CommandResult {
         if self.api.status()?.kept.is_none() {
-            return Err(Failure::new(
+            return Err(CommandError::new(
                 Exit::Failed,
                 "update_needed",
                 "the running node is of a version without rules 2",
@@ -110,7 +111,7 @@ impl VoteClient<'_> {
                 0 => ("no_request", format!("nobody called {who} has asked to join")),
                 count => ("ambiguous", format!("{count} want to join as {who}")),
             };
-            return Err(Failure::new(Exit::Failed, code, message)
+            return Err(CommandError::new(Exit::Failed, code, message)
                 .action("give a name or a public key that `hypernode members` shows"));
         };
 
@@ -160,7 +161,7 @@ impl VoteClient<'_> {
             if let WantedDecision::Admit { public_key, .. } = decision {
                 newcomers.push(public_key);
             }
-            last_answer = self.api.post("/v1/votes", &VoteOrder { decision, is_for })?;
+            last_answer = self.api.post("/v1/votes", &BallotRequest { decision, is_for })?;
         }
 
         if self.json {
@@ -206,7 +207,7 @@ impl VoteClient<'_> {
         }
     }
 
-    fn members(&self) -> Result<MembersDocument, Failure> {
+    fn members(&self) -> Result<MembersDocument, CommandError> {
         self.api.fetch_json("/v1/members")
     }
 }
@@ -254,15 +255,15 @@ fn quorum_risk_warning(decision: &WantedDecision, known: &MembersDocument) -> Op
 fn resolve_applicants(
     words: &[String],
     known: &MembersDocument,
-) -> Result<Vec<(Name, PublicKey)>, Failure> {
+) -> Result<Vec<(Name, PublicKey)>, CommandError> {
     let mut found = Vec::new();
     let mut words = words.iter().peekable();
     while let Some(word) = words.next() {
         let name =
-            parse_name(word).map_err(|error| Failure::usage(format!("{word:?}: {error}")))?;
+            parse_name(word).map_err(|error| CommandError::usage(format!("{word:?}: {error}")))?;
         let key = match words.next_if(|next| is_like_key(next)) {
             Some(key) => key.parse().map_err(|error| {
-                Failure::usage(format!("{key} is no public key: {error}"))
+                CommandError::usage(format!("{key} is no public key: {error}"))
                     .action("copy all 64 characters of what `hypernode key show` prints there")
             })?,
             None => applicant_key(name, known)?,
@@ -271,7 +272,7 @@ fn resolve_applicants(
     }
 
     if found.is_empty() {
-        return Err(Failure::usage("whom? `hypernode members` lists who wants to join"));
+        return Err(CommandError::usage("whom? `hypernode members` lists who wants to join"));
     }
     Ok(found)
 }
@@ -282,7 +283,7 @@ fn is_like_key(word: &str) -> bool {
 }
 
 /// The key of the one who wants to join under this name.
-fn applicant_key(name: Name, known: &MembersDocument) -> Result<PublicKey, Failure> {
+fn applicant_key(name: Name, known: &MembersDocument) -> Result<PublicKey, CommandError> {
     let wanted: Vec<&RequestDocument> =
         known.requests.iter().filter(|request| request.name == name).collect();
     let is_member = known.members.iter().any(|member| member.name == Some(name));
@@ -294,7 +295,7 @@ fn applicant_key(name: Name, known: &MembersDocument) -> Result<PublicKey, Failu
             let message = format!("nobody called {name} has asked to join (waiting: {waiting})");
             let action =
                 "check the spelling; for somebody else, give the public key after the name";
-            Err(Failure::new(Exit::Failed, "no_request", message).action(action))
+            Err(CommandError::new(Exit::Failed, "no_request", message).action(action))
         }
         [] => {
             Err(key_needed(name, "no_request", format!("nobody called {name} has asked to join")))
@@ -303,7 +304,7 @@ fn applicant_key(name: Name, known: &MembersDocument) -> Result<PublicKey, Failu
         [request] if is_member => {
             let key = request.public_key;
             let message = format!("{name} is a member already");
-            Err(Failure::new(Exit::Failed, "name_taken", message).action(format!(
+            Err(CommandError::new(Exit::Failed, "name_taken", message).action(format!(
                 "if this is somebody else, admit him under another name: hypernode members admit OTHER-NAME {key}; if {name} has \
                  lost the key, and has told you the new one himself, give it after the name: it takes the place of the old one"
             )))
@@ -314,8 +315,8 @@ fn applicant_key(name: Name, known: &MembersDocument) -> Result<PublicKey, Failu
 }
 
 /// The failure for a name that does not say whose key is meant.
-fn key_needed(name: Name, code: &'static str, message: String) -> Failure {
-    Failure::new(Exit::Failed, code, message).action(format!(
+fn key_needed(name: Name, code: &'static str, message: String) -> CommandError {
+    CommandError::new(Exit::Failed, code, message).action(format!(
         "ask for the public key (`hypernode key show`), and give it: hypernode members admit {name} KEY"
     ))
 }

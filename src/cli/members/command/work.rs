@@ -3,15 +3,15 @@
 
 use std::collections::BTreeMap;
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::input::api::ApiClient;
-use hypernode_base::text::output::Output;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::api::ApiClient;
+use hypernode_cli_support::text::output::Output;
 use hypernode_core::contract::status::Status;
 use hypernode_core::rules::figures::LATENCY_BOUNDS_MS;
 use hypernode_core::types::clock::DAY_MS;
 use hypernode_core::types::name::{is_called, title};
-use hypernode_node::documents::OutagesDocument;
+use hypernode_node::api_types::OutagesDocument;
 use hypernode_rewards::figures::{FigureDocument, FiguresDocument};
 use hypernode_units::short_form::{OWN_NODE, Purpose, expand_address};
 use serde::Serialize;
@@ -87,7 +87,7 @@ fn fetch_figures(
     status: &Status,
     from: u64,
     to: u64,
-) -> Result<Option<FiguresDocument>, Failure> {
+) -> Result<Option<FiguresDocument>, CommandError> {
     let last = status.seal.round.0;
     let Some(to) = last.checked_sub(to * DAY_MS / status.round_ms) else { return Ok(None) };
     // The first of these days may begin before the network.
@@ -142,7 +142,7 @@ fn percent(part: u64, of: u64) -> String {
 pub(crate) fn print(api: &ApiClient, who: &str, json: bool, out: &mut Output) -> CommandResult {
     let status = api.status()?;
     let Some(month) = fetch_figures(api, &status, DAYS_SHOWN, 0)? else {
-        return Err(Failure::new(Exit::Later, "no_seal", "no round is sealed yet")
+        return Err(CommandError::new(Exit::Later, "no_seal", "no round is sealed yet")
             .action("wait until the first one is: `hypernode status` says when"));
     };
 
@@ -155,7 +155,7 @@ pub(crate) fn print(api: &ApiClient, who: &str, json: bool, out: &mut Output) ->
     let found = month.members.iter().find(|member| is_called(member.name, &member.address, who));
     let Some(member) = found else {
         let message = format!("no member has the name or address {who}");
-        return Err(Failure::new(Exit::Failed, "no_member", message)
+        return Err(CommandError::new(Exit::Failed, "no_member", message)
             .action("see who there is with `hypernode members`"));
     };
 

@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::text::output::{Output, print_stderr};
-use hypernode_core::contract::ledger_news::LedgerFault;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::text::output::{Output, print_stderr};
+use hypernode_core::contract::ledger_news::LedgerError;
 use hypernode_node::disk::draft::Draft;
 use hypernode_node::disk::ledger::{HostListsByColor as Lists, LedgerFile};
 use serde::Serialize;
@@ -85,7 +85,7 @@ impl Colors {
                         self.output(global, &lists, out)?;
                     }
                 }
-                Err(LedgerFault::Locked) => {}
+                Err(LedgerError::Locked) => {}
                 // The PoW node may be fetching its ledger anew. The last lists stay until then.
                 Err(fault) => {
                     if last_fault.as_ref() != Some(&fault) {
@@ -105,7 +105,7 @@ impl Colors {
         global: &GlobalOptions,
         colors: &Lists,
         out: &mut Output,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CommandError> {
         let text = escape_non_ascii(&serde_json::to_string(colors).expect("they are plain data"));
         if let Some(path) = &self.out {
             write(path, &text)?;
@@ -147,9 +147,9 @@ fn is_replaceable(path: &Path) -> io::Result<bool> {
 
 /// Replaces the file in one step, since the PoW node may read it at any time. A file with other
 /// content is refused, so that a mistyped path destroys nothing.
-fn write(path: &Path, text: &str) -> Result<(), Failure> {
+fn write(path: &Path, text: &str) -> Result<(), CommandError> {
     let failed = |error: io::Error| {
-        Failure::new(Exit::Failed, "cannot_write", format!("{}: {error}", path.display()))
+        CommandError::new(Exit::Failed, "cannot_write", format!("{}: {error}", path.display()))
             .action("name a file in a directory that this user may write")
     };
 
@@ -162,7 +162,9 @@ fn write(path: &Path, text: &str) -> Result<(), Failure> {
         Ok(false) => {
             let message =
                 format!("{} is there already, and holds no coloured lists", path.display());
-            return Err(Failure::new(Exit::Failed, "exists", message).action("name another file"));
+            return Err(
+                CommandError::new(Exit::Failed, "exists", message).action("name another file")
+            );
         }
         Err(error) if error.kind() == ErrorKind::NotFound => {
             // The lists are public, and the PoW node is another user.

@@ -4,15 +4,15 @@
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::text::output::{Output, print_stderr};
-use hypernode_base::text::table::Table;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::text::output::{Output, print_stderr};
+use hypernode_cli_support::text::table::Table;
 use hypernode_core::report::holder::NETWORK_IS_FULL;
 use hypernode_core::rules::registration::Verdict;
 use hypernode_core::types::checkpoint::REGISTRY_MAX;
-use hypernode_core::types::pow::Order;
+use hypernode_core::types::pow::RegistryRequest;
 use hypernode_units::number::{format_count, parse_unsigned};
 use serde::Serialize;
 
@@ -138,7 +138,7 @@ fn report(replay: Replay, ip: Option<&str>) -> OwnerReport {
 }
 
 /// The data of an order begins with the IP, as in `IP:PORT:ADDRESS`.
-fn names_ip(order: &Order, ip: &str) -> bool {
+fn names_ip(order: &RegistryRequest, ip: &str) -> bool {
     order.data.split_once(':').is_some_and(|(first, _)| first == ip)
 }
 
@@ -147,7 +147,7 @@ fn print(
     height: u64,
     is_full: bool,
     out: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let style = out.style();
     if report.rows.is_empty() {
         out.line(format_args!("no row up to block {height} registers or unregisters anybody"))?;

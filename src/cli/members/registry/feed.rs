@@ -5,11 +5,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::text::output::{Output, print_stderr};
 use hypernode_core::coin::registry::ledger::LedgerFollower;
-use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
+use hypernode_core::contract::ledger_news::{LedgerError, LedgerNews};
 use hypernode_core::rules::registration::Verdict;
 use hypernode_core::rules::registry::Applied;
 use hypernode_core::types::pow::PowBlock;
@@ -82,7 +82,7 @@ impl Feed {
             let pause = match &news {
                 LedgerNews::Blocks { end, .. } => *end,
                 LedgerNews::Gone { .. } | LedgerNews::Anew => false,
-                LedgerNews::Fault(fault @ LedgerFault::Locked) => {
+                LedgerNews::Fault(fault @ LedgerError::Locked) => {
                     if !was_locked {
                         was_locked = true;
                         print_stderr(format_args!("{}: {fault}", path.display()));
@@ -107,7 +107,7 @@ impl Printer {
         follower: &mut LedgerFollower,
         news: &LedgerNews,
         out: &mut Output,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CommandError> {
         let before = follower.tip().map_or(0, |tip| tip.height);
         let (blocks, is_at_end) = match news {
             LedgerNews::Blocks { blocks, end, .. } => (blocks.as_slice(), *end),
@@ -158,7 +158,7 @@ impl Printer {
         block: &PowBlock,
         applied: &Applied,
         out: &mut Output,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CommandError> {
         let wanted_ip = self.ip.as_deref();
         let height = block.height;
         for member in applied.dropped.iter().filter(|member| has_wanted_ip(member, wanted_ip)) {
@@ -186,7 +186,7 @@ impl Printer {
         Ok(())
     }
 
-    fn print(&self, entry: &Entry, why: &str, out: &mut Output) -> Result<(), Failure> {
+    fn print(&self, entry: &Entry, why: &str, out: &mut Output) -> Result<(), CommandError> {
         if self.json {
             out.json("registry.feed", entry)?;
         } else {

@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::CommandResult;
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::text::output::{Output, print_stderr};
-use hypernode_base::text::table::Table;
+use hypernode_cli_support::error::CommandResult;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::text::output::{Output, print_stderr};
+use hypernode_cli_support::text::table::Table;
 use hypernode_core::rules::registry::sealable;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::network::Network;

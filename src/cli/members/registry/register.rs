@@ -4,21 +4,21 @@ use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::network_file;
-use hypernode_base::text::output::Output;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::network_file;
+use hypernode_cli_support::text::output::Output;
 use hypernode_core::report::holder::{NETWORK_IS_FULL, read_registration, registration_fee};
 use hypernode_core::rules::registration::{Registration, Verdict};
 use hypernode_core::rules::registry::WEIGHT_MAX;
 use hypernode_core::types::checkpoint::REGISTRY_MAX;
 use hypernode_core::types::endpoint::is_public;
 use hypernode_core::types::network::Network;
-use hypernode_core::types::pow::{COIN, Coin, Order, OrderKind, coins};
+use hypernode_core::types::pow::{COIN, Coin, RegistryRequest, RegistryRequestKind, coins};
 use hypernode_core::types::text::plain;
-use hypernode_node::documents::wallet::tool_options;
-use hypernode_node::documents::{GivenChange, bis_link};
+use hypernode_node::api_types::wallet::tool_options;
+use hypernode_node::api_types::{GivenChange, bis_link};
 use hypernode_node::settings::pow_address::has_bad_checksum;
 use hypernode_units::number::parse_unsigned;
 use serde::Serialize;
@@ -123,10 +123,12 @@ impl Register {
 
         self.refuse_coin_offline(global)?;
         if self.ledger.is_none() && !matches!(extent, ReplayExtent::Everything) {
-            return Err(Failure::usage("--round and --height need the --ledger to check against"));
+            return Err(CommandError::usage(
+                "--round and --height need the --ledger to check against",
+            ));
         }
         if self.port.is_some() && self.ip.is_none() {
-            return Err(Failure::usage("--port goes with --ip"));
+            return Err(CommandError::usage("--port goes with --ip"));
         }
         let report = self.check_offline(global, extent)?;
         if global.json {
@@ -138,7 +140,7 @@ impl Register {
     }
 
     /// Bitcoin's relatives have no operation and data that could be checked without a node.
-    fn refuse_coin_offline(&self, global: &GlobalOptions) -> Result<(), Failure> {
+    fn refuse_coin_offline(&self, global: &GlobalOptions) -> Result<(), CommandError> {
         let network = self.choose_network(global).ok();
         let action = match network.as_ref().and_then(Coin::of) {
             Some(coin) => format!(
@@ -149,18 +151,18 @@ impl Register {
             None if self.weight.is_some() => "leave out --weight".to_owned(),
             None => return Ok(()),
         };
-        Err(Failure::usage("only the running node shows such a registration").action(action))
+        Err(CommandError::usage("only the running node shows such a registration").action(action))
     }
 
     fn check_offline(
         &self,
         global: &GlobalOptions,
         extent: ReplayExtent,
-    ) -> Result<RegisterReport, Failure> {
+    ) -> Result<RegisterReport, CommandError> {
         let (Some(owner), Some(address), None) = (&self.owner, &self.address, &global.api) else {
             let message = "a check without a node needs --owner and --address, and no --api";
             return Err(
-                Failure::usage(message).action("to ask the running node, give only --owner")
+                CommandError::usage(message).action("to ask the running node, give only --owner")
             );
         };
 
@@ -173,7 +175,12 @@ impl Register {
         let is_left_out = may_leave_out && ip == NO_IP;
         let port = self.port.as_deref().unwrap_or(if is_left_out { "0" } else { "6969" });
         let data = format!("{ip}:{port}:{address}{reward}");
-        let order = Order { height: 0, sender: owner.clone(), kind: OrderKind::Register, data };
+        let order = RegistryRequest {
+            height: 0,
+            sender: owner.clone(),
+            kind: RegistryRequestKind::Register,
+            data,
+        };
 
         // The report begins as accepted. The checks below add warnings, and may change its verdict.
         let collateral = (1..=WEIGHT_MAX).map(|weight| u64::from(weight) * network.collateral());
@@ -229,10 +236,10 @@ impl Register {
     }
 
     /// The IP as the transaction writes it.
-    fn ip_in_data(&self, network: &Network) -> Result<String, Failure> {
+    fn ip_in_data(&self, network: &Network) -> Result<String, CommandError> {
         if !network.begins_with_todays_rules() {
             return self.ip.clone().ok_or_else(|| {
-                Failure::usage("on this network, a check without a node needs --ip")
+                CommandError::usage("on this network, a check without a node needs --ip")
                     .action("to ask the running node, give only --owner")
             });
         }
@@ -246,7 +253,7 @@ impl Register {
     }
 
     /// The network that was named, or else the configured one.
-    fn choose_network(&self, global: &GlobalOptions) -> Result<Network, Failure> {
+    fn choose_network(&self, global: &GlobalOptions) -> Result<Network, CommandError> {
         match &self.network {
             Some(name) => network_file::load(name),
             None => default_network(global),
@@ -254,7 +261,7 @@ impl Register {
     }
 
     /// Validates the registration as far as is possible without a ledger.
-    fn read(&self, order: &Order, network: &Network) -> Result<Registration, Verdict> {
+    fn read(&self, order: &RegistryRequest, network: &Network) -> Result<Registration, Verdict> {
         let registration = read_registration(order, network)?;
 
         // The ledger would accept a reward address with a wrong checksum, and the rewards would be
@@ -315,7 +322,7 @@ impl RegisterReport {
         path: &Path,
         network: &Network,
         extent: ReplayExtent,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CommandError> {
         let replay =
             fetch_or_replay(global, path, network, extent, Wanted::BalanceOf(&self.sender))?;
         let balance = replay.registry.balance(&registration.owner);
@@ -361,7 +368,7 @@ fn collateral_shortfall(balance: i128, fee: i128, network: &Network) -> Option<i
     if needed > 0 && missing > 0 { Some(missing) } else { None }
 }
 
-fn print(report: &RegisterReport, out: &mut Output) -> Result<(), Failure> {
+fn print(report: &RegisterReport, out: &mut Output) -> Result<(), CommandError> {
     let style = out.style();
     out.line(format_args!("send from    {}", report.sender))?;
     out.line(format_args!("operation    {}", report.operation))?;

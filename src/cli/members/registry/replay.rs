@@ -3,19 +3,19 @@
 use std::path::Path;
 use std::time::Duration;
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::text::output::print_stderr;
-use hypernode_base::text::progress::Progress;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::text::output::print_stderr;
+use hypernode_cli_support::text::progress::Progress;
 use hypernode_core::coin::registry::ledger::PowBlockRef;
-use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
+use hypernode_core::contract::ledger_news::{LedgerError, LedgerNews};
 use hypernode_core::rules::registration::Verdict;
 use hypernode_core::rules::registry::{Change, Registry};
 use hypernode_core::rules::registry_cutoff::RegistryCutoff;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::network::Network;
-use hypernode_core::types::pow::{LedgerTip, Order, PowBlock};
+use hypernode_core::types::pow::{LedgerTip, PowBlock, RegistryRequest};
 use hypernode_node::disk::ledger::LedgerFile;
 use hypernode_node::host::clock::SystemClock;
 use hypernode_rewards::registrations::RegistrationSpan;
@@ -44,7 +44,7 @@ pub(crate) enum ReplayExtent {
 pub(crate) struct Replay {
     pub registry: Registry,
     /// Rows with a verdict, in ledger order.
-    pub rows: Vec<(Order, Verdict)>,
+    pub rows: Vec<(RegistryRequest, Verdict)>,
     /// Members that were dropped for lack of collateral, each with the height of the block.
     pub dropped: Vec<(u64, Registered)>,
     /// The last block of the ledger that the registry takes into account.
@@ -55,9 +55,11 @@ pub(crate) struct Replay {
 
 impl ReplayExtent {
     /// What `--height` and `--round` mean together.
-    pub(crate) fn from_args(height: Option<u64>, round: Option<u64>) -> Result<Self, Failure> {
+    pub(crate) fn from_args(height: Option<u64>, round: Option<u64>) -> Result<Self, CommandError> {
         match (height, round) {
-            (Some(_), Some(_)) => Err(Failure::usage("--height and --round exclude each other")),
+            (Some(_), Some(_)) => {
+                Err(CommandError::usage("--height and --round exclude each other"))
+            }
             (Some(height), None) => Ok(ReplayExtent::Height(height)),
             (None, Some(round)) => Ok(ReplayExtent::Round(Round(round))),
             (None, None) => Ok(ReplayExtent::Everything),
@@ -70,7 +72,7 @@ pub(crate) fn replay(
     path: &Path,
     network: &Network,
     extent: ReplayExtent,
-) -> Result<Replay, Failure> {
+) -> Result<Replay, CommandError> {
     retry_from_start(path, |file| try_replay(file, network, extent))
 }
 
@@ -78,7 +80,7 @@ pub(crate) fn replay(
 pub(crate) fn replay_registrations(
     path: &Path,
     network: &Network,
-) -> Result<Vec<RegistrationSpan>, Failure> {
+) -> Result<Vec<RegistrationSpan>, CommandError> {
     retry_from_start(path, |file| {
         let mut registry = Registry::of(network);
         let mut spans = Vec::new();
@@ -93,7 +95,7 @@ pub(crate) fn replay_registrations(
             damage.is_none()
         })?;
         if let Some(what) = damage {
-            return Err(failure(path, &LedgerFault::Damaged(what)));
+            return Err(failure(path, &LedgerError::Damaged(what)));
         }
 
         spans.extend(registry.by_owner().map(|entry| RegistrationSpan::new(entry, None)));
@@ -104,8 +106,8 @@ pub(crate) fn replay_registrations(
 /// Repeats `read` while it returns `None`, which says that the ledger has changed under it.
 fn retry_from_start<T>(
     path: &Path,
-    read: impl Fn(&mut LedgerFile) -> Result<Option<T>, Failure>,
-) -> Result<T, Failure> {
+    read: impl Fn(&mut LedgerFile) -> Result<Option<T>, CommandError>,
+) -> Result<T, CommandError> {
     for _ in 0..REPLAY_ATTEMPTS_MAX {
         let mut file = LedgerFile::new(path);
         // The first pass may find that rows are out of order. `file` remembers that, so a second
@@ -117,7 +119,7 @@ fn retry_from_start<T>(
         }
     }
     let message = format!("ledger {} changes while it is read", path.display());
-    Err(Failure::new(Exit::Later, "ledger_moves", message).action("try again"))
+    Err(CommandError::new(Exit::Later, "ledger_moves", message).action("try again"))
 }
 
 /// The ledger's newest block, found without reading all of it.
@@ -144,7 +146,7 @@ fn try_replay(
     file: &mut LedgerFile,
     network: &Network,
     extent: ReplayExtent,
-) -> Result<Option<Replay>, Failure> {
+) -> Result<Option<Replay>, CommandError> {
     let (height, registry_may_change) = match extent {
         ReplayExtent::Everything => (u64::MAX, false),
         ReplayExtent::Height(height) => (height, false),
@@ -211,11 +213,11 @@ fn try_replay(
 /// Calls `ask` again while the PoW node has the ledger locked.
 #[allow(clippy::disallowed_methods, reason = "the command does nothing else")]
 pub(crate) fn retry_while_locked<T>(
-    mut ask: impl FnMut() -> Result<T, LedgerFault>,
-) -> Result<T, LedgerFault> {
+    mut ask: impl FnMut() -> Result<T, LedgerError>,
+) -> Result<T, LedgerError> {
     for _ in 0..LOCK_TRIES {
         match ask() {
-            Err(LedgerFault::Locked) => std::thread::sleep(LOCK_PAUSE),
+            Err(LedgerError::Locked) => std::thread::sleep(LOCK_PAUSE),
             other => return other,
         }
     }
@@ -227,7 +229,7 @@ pub(crate) fn retry_while_locked<T>(
 fn read_blocks_while(
     file: &mut LedgerFile,
     mut wants: impl FnMut(&PowBlock) -> bool,
-) -> Result<bool, Failure> {
+) -> Result<bool, CommandError> {
     let mut tip: Option<PowBlockRef> = None;
     let mut progress = Progress::new();
     loop {

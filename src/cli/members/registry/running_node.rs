@@ -4,18 +4,18 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::api::{self, ApiClient};
-use hypernode_base::input::config::Layers;
-use hypernode_base::text::output::Output;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::api::{self, ApiClient};
+use hypernode_cli_support::input::config::Layers;
+use hypernode_cli_support::text::output::Output;
 use hypernode_core::coin::registry::ledger::LedgerExtract;
 use hypernode_core::contract::status::LedgerState;
 use hypernode_core::report::holder::{HolderStatus, Stage};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::text::plain;
-use hypernode_node::documents::{GivenChange, LedgerDocument, MasternodeDocument};
+use hypernode_node::api_types::{GivenChange, LedgerDocument, MasternodeDocument};
 use hypernode_node::host::clock::{SystemClock, sleep};
 
 use super::replay::{Replay, ReplayExtent, newest_block, replay};
@@ -40,7 +40,7 @@ pub(super) fn fetch_or_replay(
     network: &Network,
     extent: ReplayExtent,
     wanted: Wanted<'_>,
-) -> Result<Replay, Failure> {
+) -> Result<Replay, CommandError> {
     match fetch_replay(global, path, network, extent, wanted) {
         Some(fetched) => Ok(fetched),
         None => replay(path, network, extent),
@@ -98,8 +98,10 @@ pub(super) fn prepare_registration(
     if weight.is_some() {
         let before: MasternodeDocument = api.fetch_json("/v1/masternode")?;
         if before.coin_wallet().is_none() {
-            return Err(Failure::usage("--weight is for a network whose file names its `coin`")
-                .action("leave it out"));
+            return Err(CommandError::usage(
+                "--weight is for a network whose file names its `coin`",
+            )
+            .action("leave it out"));
         }
     }
     if change.owner.is_some() || change.reward.is_some() || change.ip.is_some() {
@@ -122,7 +124,7 @@ pub(super) fn prepare_registration(
 
 /// The holder's answers, as text and parsed. The node needs a moment to check new values against
 /// the ledger. Without a fresh ledger it cannot check them, so waiting would not help.
-fn fetch_when_checked(api: &ApiClient) -> Result<(String, MasternodeDocument), Failure> {
+fn fetch_when_checked(api: &ApiClient) -> Result<(String, MasternodeDocument), CommandError> {
     let mut pauses = 0;
     loop {
         let text = api.fetch_text("/v1/masternode")?;
@@ -143,7 +145,7 @@ fn fetch_when_checked(api: &ApiClient) -> Result<(String, MasternodeDocument), F
     }
 }
 
-fn print_how_to_leave(document: &MasternodeDocument, out: &mut Output) -> Result<(), Failure> {
+fn print_how_to_leave(document: &MasternodeDocument, out: &mut Output) -> Result<(), CommandError> {
     if let Some(command) = document.coin_wallet().and_then(|wallet| wallet.leave_command.as_ref()) {
         out.line("to leave  spend that output; if your wallet has locked it, run")?;
         out.verbatim(format_args!("          {}", plain(command)))?;
@@ -172,7 +174,7 @@ fn is_well(holder: &HolderStatus) -> bool {
 }
 
 /// Says which option has the value that the node has refused.
-fn name_bad_option(failure: Failure) -> Failure {
+fn name_bad_option(failure: CommandError) -> CommandError {
     let options = [("bad_owner", "--owner"), ("bad_reward", "--reward"), ("bad_ip", "--ip")];
     match options.into_iter().find(|(code, _)| failure.has_code(code)) {
         Some((_, option)) => failure.after(option),

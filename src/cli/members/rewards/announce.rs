@@ -7,18 +7,18 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::input::api::ApiClient;
-use hypernode_base::input::file;
-use hypernode_base::text::output::{Output, escape_path, print_stderr};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::api::ApiClient;
+use hypernode_cli_support::input::file;
+use hypernode_cli_support::text::output::{Output, escape_path, print_stderr};
 use hypernode_core::types::clock::{Round, Timestamp};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::pow::coins;
 use hypernode_core::types::record::LONG_CONTENT_MAX;
 use hypernode_node::host::clock::SystemClock;
 use hypernode_rewards::amount::parse_amount;
-use hypernode_rewards::announced::{AnnouncementsDocument, Obstacle, ReportedPeriod};
+use hypernode_rewards::announced::{AnnouncementsDocument, PayoutRefusal, ReportedPeriod};
 use hypernode_rewards::figures::{FigureDocument, FiguresDocument};
 use hypernode_rewards::payout::{
     PaidShares, PayoutReport, Withdrawal, find_last_rounded_up, parse_payee,
@@ -75,8 +75,10 @@ pub(super) fn report(
     out: &mut Output,
 ) -> CommandResult {
     if let Some(text) = options.transaction.iter().find(|text| !is_whole_id(text)) {
-        return Err(Failure::usage(format!("--transaction: {text:?} is no id of a transaction"))
-            .action("copy the whole id, which has 64 characters, or 56 on Bismuth"));
+        return Err(CommandError::usage(format!(
+            "--transaction: {text:?} is no id of a transaction"
+        ))
+        .action("copy the whole id, which has 64 characters, or 56 on Bismuth"));
     }
 
     let published = Published::read(path)?;
@@ -113,15 +115,17 @@ fn check_mined_at(
     mined_at: Option<Timestamp>,
     last_round: Round,
     announced: &AnnouncementsDocument,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let earliest = Timestamp(announced.origin.0.saturating_sub(BLOCK_TIME_SLACK_MS));
     let now = SystemClock::start().now().wall.max(announced.start_of(last_round));
     let possible = earliest..=now.plus(BLOCK_TIME_SLACK_MS);
     let Some(wrong) = mined_at.filter(|time| !possible.contains(time)) else { return Ok(()) };
 
     let day = format_day(wrong);
-    Err(Failure::usage(format!("--mined-at is on {day}, when this payout cannot have been mined"))
-        .action("give the time of its block in Unix seconds, as the coin's node shows it"))
+    Err(CommandError::usage(format!(
+        "--mined-at is on {day}, when this payout cannot have been mined"
+    ))
+    .action("give the time of its block in Unix seconds, as the coin's node shows it"))
 }
 
 pub(super) fn withdraw(
@@ -142,7 +146,9 @@ pub(super) fn withdraw(
         (None, Some(PeriodBound::Round(from)), Some(PeriodBound::Round(to))) => {
             (Round(from), Round(to))
         }
-        (None, ..) => return Err(Failure::usage("with --withdraw, --from and --to take rounds")),
+        (None, ..) => {
+            return Err(CommandError::usage("with --withdraw, --from and --to take rounds"));
+        }
     };
     let standing = find_corrected(&announced.reports, from, to)?;
 
@@ -163,7 +169,11 @@ pub(super) fn withdraw(
 }
 
 /// Says what boards will do because of a record that was just written, and if it has to wait.
-pub(super) fn print_promise(what: &str, api: &ApiClient, out: &mut Output) -> Result<(), Failure> {
+pub(super) fn print_promise(
+    what: &str,
+    api: &ApiClient,
+    out: &mut Output,
+) -> Result<(), CommandError> {
     out.line(format_args!("Boards will {what} once this record is sealed."))?;
     match api.why_no_seal() {
         Some(why) => out.line(format_args!("No seal can come at present: {why}.")),
@@ -193,27 +203,27 @@ pub(super) fn repeat(api: &ApiClient, is_json: bool, out: &mut Output) -> Comman
     Ok(Exit::Done)
 }
 
-pub(super) fn fetch_announcements(api: &ApiClient) -> Result<AnnouncementsDocument, Failure> {
+pub(super) fn fetch_announcements(api: &ApiClient) -> Result<AnnouncementsDocument, CommandError> {
     api.fetch_json("/v1/payouts/announcements")
 }
 
 /// Fails unless this node can write records that boards believe.
-pub(super) fn fetch_as_reader(api: &ApiClient) -> Result<AnnouncementsDocument, Failure> {
+pub(super) fn fetch_as_reader(api: &ApiClient) -> Result<AnnouncementsDocument, CommandError> {
     let announced = fetch_announcements(api)?;
-    for obstacle in [Obstacle::NoReader, Obstacle::NotRegistered] {
+    for obstacle in [PayoutRefusal::NoReader, PayoutRefusal::NotRegistered] {
         if announced.obstacle_code.as_deref() == Some(obstacle.code()) {
-            return Err(Failure::new(Exit::Failed, obstacle.code(), obstacle.message())
+            return Err(CommandError::new(Exit::Failed, obstacle.code(), obstacle.message())
                 .action(obstacle.advice()));
         }
     }
     Ok(announced)
 }
 
-fn fetch_with_all_reports(api: &ApiClient) -> Result<AnnouncementsDocument, Failure> {
+fn fetch_with_all_reports(api: &ApiClient) -> Result<AnnouncementsDocument, CommandError> {
     let announced = fetch_as_reader(api)?;
     if announced.is_fetching || Lag::of(api) == Some(Lag::CatchingUp) {
         let message = "this node still fetches blocks or records, so it does not know all reports";
-        return Err(Failure::new(Exit::Later, "fetching_records", message)
+        return Err(CommandError::new(Exit::Later, "fetching_records", message)
             .action("try again when `hypernode status` no longer says so"));
     }
     Ok(announced)
@@ -224,7 +234,7 @@ fn find_corrected(
     reports: &[ReportedPeriod],
     from: Round,
     to: Round,
-) -> Result<Option<ReportedPeriod>, Failure> {
+) -> Result<Option<ReportedPeriod>, CommandError> {
     let overlapping =
         Vec::from_iter(reports.iter().filter(|report| report.from <= to && from <= report.to));
     match overlapping[..] {
@@ -246,14 +256,14 @@ fn find_corrected(
         format_rounds(from, to),
         names.join(", ")
     );
-    Err(Failure::new(Exit::Failed, "overlaps", message).action(
+    Err(CommandError::new(Exit::Failed, "overlaps", message).action(
         "a round can be in only one report; if one of those is wrong, first take it back with \
          `hypernode rewards --withdraw --from FIRST --to LAST`",
     ))
 }
 
 impl Published {
-    fn read(path: &Path) -> Result<Published, Failure> {
+    fn read(path: &Path) -> Result<Published, CommandError> {
         let text = file::read(path, FILE_BYTES_MAX, "the payout")?;
         serde_json::from_str(&text).map_err(|_| not_a_payout(path))
     }
@@ -288,7 +298,7 @@ fn make_report(
     path: &Path,
     published: &Published,
     api: &ApiClient,
-) -> Result<PayoutReport, Failure> {
+) -> Result<PayoutReport, CommandError> {
     let Published { network_id, from, to, .. } = *published;
     let amount = parse_amount(&published.amount).map_err(|_| not_a_payout(path))?;
 
@@ -382,9 +392,9 @@ fn is_short_enough(report: &PayoutReport) -> bool {
     report.to_record().content.len() + 64 <= LONG_CONTENT_MAX
 }
 
-fn not_a_payout(path: &Path) -> Failure {
+fn not_a_payout(path: &Path) -> CommandError {
     let message = format!("{} is damaged, or no payout of this network", escape_path(path));
-    Failure::new(Exit::Configuration, "payout_unclear", message)
+    CommandError::new(Exit::Configuration, "payout_unclear", message)
         .action("give the .json file that `rewards --payout` has written")
 }
 

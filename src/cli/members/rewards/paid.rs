@@ -12,10 +12,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::file;
-use hypernode_base::text::output::escape_path;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::file;
+use hypernode_cli_support::text::output::escape_path;
 use hypernode_core::types::clock::Round;
 use hypernode_rewards::payout::ID_DIGITS;
 use serde::Deserialize;
@@ -120,7 +120,7 @@ impl Trace {
 }
 
 impl Traces {
-    fn read(directory: &Path) -> Result<Traces, Failure> {
+    fn read(directory: &Path) -> Result<Traces, CommandError> {
         let mut traces = Traces::default();
         for path in list_entries(directory)? {
             if path.ends_with(RECORD_NAME) {
@@ -134,7 +134,7 @@ impl Traces {
         Ok(traces)
     }
 
-    fn read_file(&mut self, path: PathBuf) -> Result<(), Failure> {
+    fn read_file(&mut self, path: PathBuf) -> Result<(), CommandError> {
         let name = path.file_name().unwrap_or_default().to_string_lossy().to_ascii_lowercase();
         let named = Payout::parse(&name);
         if let Some(payout) = &named {
@@ -156,7 +156,7 @@ impl Traces {
 
     /// An unclear file is harmless if the directory has a record, or if the other file of its pair
     /// tells the rounds. Otherwise its rounds might be paid again.
-    fn check_unclear_files(&self, directory: &Path) -> Result<(), Failure> {
+    fn check_unclear_files(&self, directory: &Path) -> Result<(), CommandError> {
         let has_record = self.in_records.iter().any(|trace| trace.is_directly_in(directory));
         if has_record {
             return Ok(());
@@ -168,7 +168,7 @@ impl Traces {
             if !has_pair {
                 let shown = escape_path(path);
                 let message = format!("{shown} looks like a payout, but does not tell its rounds");
-                return Err(Failure::new(Exit::Failed, "payout_unclear", message).action(
+                return Err(CommandError::new(Exit::Failed, "payout_unclear", message).action(
                     "give it its name back, payout-ID-FROM-TO; if it is no payout, move it out of \
                      the directory",
                 ));
@@ -204,7 +204,7 @@ impl Traces {
 }
 
 /// Finds all payouts of a directory.
-pub(super) fn find(directory: &Path) -> Result<Payouts, Failure> {
+pub(super) fn find(directory: &Path) -> Result<Payouts, CommandError> {
     let traces = Traces::read(directory)?;
     traces.check_unclear_files(directory)?;
 
@@ -214,7 +214,7 @@ pub(super) fn find(directory: &Path) -> Result<Payouts, Failure> {
 }
 
 /// Reads the payouts in a record.
-pub(super) fn read_record(path: &Path) -> Result<Vec<Payout>, Failure> {
+pub(super) fn read_record(path: &Path) -> Result<Vec<Payout>, CommandError> {
     let text = file::read_stored(path, FILE_BYTES_MAX, "the record of payouts")?;
     let text = text.replace("\r\n", "\n");
     let mut payouts = Vec::new();
@@ -227,7 +227,7 @@ pub(super) fn read_record(path: &Path) -> Result<Vec<Payout>, Failure> {
             } else {
                 let message =
                     format!("line {number} of {} is not payout-ID-FROM-TO", escape_path(path));
-                return Err(Failure::new(Exit::Failed, "payout_unclear", message).action(
+                return Err(CommandError::new(Exit::Failed, "payout_unclear", message).action(
                     "correct it, or take the file from your backup; a note begins with #",
                 ));
             }
@@ -241,7 +241,7 @@ pub(super) fn write_record(
     directory: &Path,
     earlier: &Payouts,
     new: &Payout,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let mut lines = Vec::new();
     for payout in earlier.keys().chain([new]) {
         lines.push(format!("{}\n", Payout { network: new.network.clone(), ..*payout }));
@@ -253,7 +253,7 @@ pub(super) fn write_record(
 
 /// Fails if the newest payout overlaps one that ends earlier. One of the two may never have been
 /// sent, so nobody can tell where the next one begins.
-fn check_overlap(payouts: &Payouts) -> Result<(), Failure> {
+fn check_overlap(payouts: &Payouts) -> Result<(), CommandError> {
     let Some((newest, path)) = payouts.last_key_value() else { return Ok(()) };
     let overlapping = payouts.iter().find(|(other, _)| {
         (newest.from..newest.to).contains(&other.to) && !other.is_of_other_network(newest)
@@ -266,14 +266,14 @@ fn check_overlap(payouts: &Payouts) -> Result<(), Failure> {
         "two payouts cover round {}: one ends there ({other_path}), and one with round {} ({path})",
         other.to, newest.to
     );
-    Err(Failure::new(Exit::Failed, "payouts_overlap", message).action(format!(
+    Err(CommandError::new(Exit::Failed, "payouts_overlap", message).action(format!(
         "take the one that you have not sent out of the directory and of {RECORD_NAME}; if you \
          have sent both, take out the first"
     )))
 }
 
 /// All files and folders below a directory. Hidden folders, such as a wastebasket, are skipped.
-fn list_entries(directory: &Path) -> Result<BTreeSet<PathBuf>, Failure> {
+fn list_entries(directory: &Path) -> Result<BTreeSet<PathBuf>, CommandError> {
     let mut entries = BTreeSet::new();
     let mut visited = BTreeSet::new();
     let mut folders = vec![directory.to_owned()];
@@ -294,7 +294,7 @@ fn list_entries(directory: &Path) -> Result<BTreeSet<PathBuf>, Failure> {
             entries.insert(path);
             if entries.len() > ENTRIES_MAX {
                 let message = format!("{} has too many files to search", escape_path(directory));
-                return Err(Failure::new(Exit::Failed, "directory", message).action(format!(
+                return Err(CommandError::new(Exit::Failed, "directory", message).action(format!(
                     "move the payouts and {RECORD_NAME} to a directory of their own"
                 )));
             }
@@ -303,13 +303,13 @@ fn list_entries(directory: &Path) -> Result<BTreeSet<PathBuf>, Failure> {
     Ok(entries)
 }
 
-fn cannot_search(folder: &Path, error: &io::Error) -> Failure {
+fn cannot_search(folder: &Path, error: &io::Error) -> CommandError {
     let message = format!("{} cannot be searched for payouts", escape_path(folder));
     file::io_failure("directory", message, error)
 }
 
 /// Looks into a file that may belong to a payout, since its name may have been changed.
-fn read_content(path: &Path, name: &str) -> Result<Content, Failure> {
+fn read_content(path: &Path, name: &str) -> Result<Content, CommandError> {
     let is_small_file = fs::metadata(path)
         .is_ok_and(|metadata| metadata.is_file() && metadata.len() <= FILE_BYTES_MAX);
     if !is_small_file || ![".json", ".csv", ".txt", "paid"].iter().any(|mark| name.contains(mark)) {

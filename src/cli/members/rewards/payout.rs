@@ -8,10 +8,10 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::file;
-use hypernode_base::text::output::{escape_path, print_stderr};
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::file;
+use hypernode_cli_support::text::output::{escape_path, print_stderr};
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::name::title;
@@ -41,7 +41,10 @@ struct PublishedPayout<'a> {
 impl PayoutDirectory {
     /// Opens the directory. One without payouts is taken only if `has_first_round`, since a
     /// mistyped path would otherwise pay everything again.
-    pub(super) fn open(path: &Path, has_first_round: bool) -> Result<PayoutDirectory, Failure> {
+    pub(super) fn open(
+        path: &Path,
+        has_first_round: bool,
+    ) -> Result<PayoutDirectory, CommandError> {
         if !has_first_round && !file::exists(path)? {
             return Err(no_earlier_payout(path));
         }
@@ -80,9 +83,9 @@ impl PayoutDirectory {
         &self,
         network_id: Option<Hash>,
         answer: &Answer,
-    ) -> Result<PathBuf, Failure> {
+    ) -> Result<PathBuf, CommandError> {
         let network_id = network_id.ok_or_else(|| {
-            Failure::new(Exit::Unreachable, "malformed", "the node has not named its network")
+            CommandError::new(Exit::Unreachable, "malformed", "the node has not named its network")
         })?;
 
         let network = Some(network_id.to_string().chars().take(ID_DIGITS).collect());
@@ -109,7 +112,7 @@ impl PayoutDirectory {
         Ok(csv)
     }
 
-    fn check_network(&self, new: &Payout) -> Result<(), Failure> {
+    fn check_network(&self, new: &Payout) -> Result<(), CommandError> {
         let foreign = self
             .paid
             .iter()
@@ -119,12 +122,12 @@ impl PayoutDirectory {
         let shown = escape_path(&self.path);
         let path = escape_path(path);
         let message = format!("{shown} has payouts of another network, as {path} shows");
-        Err(Failure::new(Exit::Failed, "other_network", message)
+        Err(CommandError::new(Exit::Failed, "other_network", message)
             .action("use one directory for each network"))
     }
 
     /// Fails if this is only a subfolder of the real directory, which has paid some of the rounds.
-    fn check_parents(&self, new: &Payout) -> Result<(), Failure> {
+    fn check_parents(&self, new: &Payout) -> Result<(), CommandError> {
         let whole = fs::canonicalize(&self.path)
             .map_err(|error| file::write_failure(&self.path, &error))?;
         for parent in whole.ancestors().skip(1).filter(|parent| parent.join(RECORD_NAME).is_file())
@@ -133,7 +136,7 @@ impl PayoutDirectory {
             if paid.iter().any(|payout| payout.network == new.network && payout.to >= new.from) {
                 let message =
                     format!("{} has later payouts than its subfolder", escape_path(parent));
-                return Err(Failure::new(Exit::Failed, "paid_already", message)
+                return Err(CommandError::new(Exit::Failed, "paid_already", message)
                     .action("give that directory to --payout"));
             }
         }
@@ -141,7 +144,7 @@ impl PayoutDirectory {
     }
 
     /// Fails unless a payout that begins at `from` follows the newest one without a gap.
-    fn check_continuation(&self, from: Round) -> Result<(), Failure> {
+    fn check_continuation(&self, from: Round) -> Result<(), CommandError> {
         let Some(next) = self.next_round() else { return Ok(()) };
         if from == next {
             return Ok(());
@@ -157,7 +160,7 @@ impl PayoutDirectory {
                 to skip them on purpose, begin a new directory";
             ("rounds_skipped", message, action)
         };
-        Err(Failure::new(Exit::Failed, code, message).action(action))
+        Err(CommandError::new(Exit::Failed, code, message).action(action))
     }
 }
 
@@ -169,20 +172,20 @@ fn create_and_lock(path: &Path) -> io::Result<File> {
     Ok(lock)
 }
 
-fn no_earlier_payout(path: &Path) -> Failure {
-    Failure::usage(format!("{} has no earlier payout to continue", escape_path(path)))
+fn no_earlier_payout(path: &Path) -> CommandError {
+    CommandError::usage(format!("{} has no earlier payout to continue", escape_path(path)))
         .action("name the directory of your payouts, or add --from 0 for the first one")
 }
 
 /// The file for the wallet. Wallets refuse an address twice, and an amount of zero.
-fn sum_by_address(rewards: &[Reward]) -> Result<String, Failure> {
+fn sum_by_address(rewards: &[Reward]) -> Result<String, CommandError> {
     let mut sums: BTreeMap<&str, u64> = BTreeMap::new();
     for reward in rewards.iter().filter(|reward| reward.amount > 0) {
         let Some(address) = &reward.reward_address else {
             let who = title(reward.name, &reward.address);
             let message =
                 format!("this node knows no reward address of {who}, so no file is written");
-            return Err(Failure::new(Exit::Failed, "no_reward_address", message).action(
+            return Err(CommandError::new(Exit::Failed, "no_reward_address", message).action(
                 "ask a node that reads the PoW ledger, once members are registered there",
             ));
         };
@@ -202,7 +205,7 @@ mod tests {
 
     use super::*;
 
-    fn pay(directory: &Path, from: u64, to: u64) -> Result<PathBuf, Failure> {
+    fn pay(directory: &Path, from: u64, to: u64) -> Result<PathBuf, CommandError> {
         let (address, reward_address) = ("node".to_owned(), Some("owner".to_owned()));
         let rewards = vec![Reward {
             digest: None,

@@ -1,9 +1,9 @@
 //! `rewards --every` and `--plan`: announce how the maintainers pay, and show what is announced.
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::input::api::ApiClient;
-use hypernode_base::text::output::Output;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::api::ApiClient;
+use hypernode_cli_support::text::output::Output;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::pow::coins;
 use hypernode_rewards::amount::parse_amount;
@@ -63,7 +63,7 @@ pub(super) fn announce(
     Ok(Exit::Done)
 }
 
-fn make_plan(options: &Rewards, rounds: u32) -> Result<PayoutPlan, Failure> {
+fn make_plan(options: &Rewards, rounds: u32) -> Result<PayoutPlan, CommandError> {
     require_units(options)?;
     let plan = PayoutPlan {
         first_round: round_of(options.from)?,
@@ -79,29 +79,29 @@ fn make_plan(options: &Rewards, rounds: u32) -> Result<PayoutPlan, Failure> {
     let values = [&plan.amount, &plan.per_round, &plan.block_share].into_iter().flatten().count();
     if values > 1 || rounds > 0 && (options.from.is_none() || values == 0) {
         let message = "--every needs --from, and one of --amount, --per-round and --block-share";
-        return Err(Failure::usage(message));
+        return Err(CommandError::usage(message));
     }
     if let Some(step) = plan.then.first().filter(|step| step.from <= plan.first_round) {
         let message =
             format!("--then names round {}, so the first price would never be paid", step.from);
-        return Err(Failure::usage(message).action("name a round after --from"));
+        return Err(CommandError::usage(message).action("name a round after --from"));
     }
     Ok(plan)
 }
 
 /// The round that `--from` or `--to` names, or round 0 without that option.
-fn round_of(bound: Option<PeriodBound>) -> Result<Round, Failure> {
+fn round_of(bound: Option<PeriodBound>) -> Result<Round, CommandError> {
     match bound {
         None => Ok(Round(0)),
         Some(PeriodBound::Round(round)) => Ok(Round(round)),
         Some(PeriodBound::Time(..)) => {
-            Err(Failure::usage("with --every, --from and --to take rounds"))
+            Err(CommandError::usage("with --every, --from and --to take rounds"))
         }
     }
 }
 
 /// Beside a percentage, a bare number could be meant as coins or as another percentage.
-fn require_units(options: &Rewards) -> Result<(), Failure> {
+fn require_units(options: &Rewards) -> Result<(), CommandError> {
     let has_share = options.block_share.is_some() || options.then.iter().any(LaterStep::is_share);
     if !has_share {
         return Ok(());
@@ -110,18 +110,18 @@ fn require_units(options: &Rewards) -> Result<(), Failure> {
     else {
         return Ok(());
     };
-    Err(Failure::usage(format!(
+    Err(CommandError::usage(format!(
         "--then {from}={value} has no unit, and this plan has a percentage"
     ))
     .action(format!("write {from}={value}% or {from}={value}coins")))
 }
 
-fn make_steps(given: &[LaterStep], is_per_round: bool) -> Result<Vec<PlanStep>, Failure> {
+fn make_steps(given: &[LaterStep], is_per_round: bool) -> Result<Vec<PlanStep>, CommandError> {
     if given.len() > STEPS_MAX {
-        return Err(Failure::usage(format!("--then can be given at most {STEPS_MAX} times")));
+        return Err(CommandError::usage(format!("--then can be given at most {STEPS_MAX} times")));
     }
     if is_per_round && given.iter().any(LaterStep::is_share) {
-        return Err(Failure::usage("with --per-round, --then takes coins and no percentage"));
+        return Err(CommandError::usage("with --per-round, --then takes coins and no percentage"));
     }
 
     let mut steps = Vec::new();
@@ -137,7 +137,9 @@ fn make_steps(given: &[LaterStep], is_per_round: bool) -> Result<Vec<PlanStep>, 
     steps.sort_by_key(|step| step.from);
 
     match steps.windows(2).find(|pair| pair[0].from == pair[1].from) {
-        Some(twice) => Err(Failure::usage(format!("--then names round {} twice", twice[0].from))),
+        Some(twice) => {
+            Err(CommandError::usage(format!("--then names round {} twice", twice[0].from)))
+        }
         None => Ok(steps),
     }
 }
@@ -192,7 +194,7 @@ fn print_dates(
     unit: &str,
     announced: &AnnouncementsDocument,
     out: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let first = describe_round(plan.first_round, announced);
     out.line(format_args!("The first period begins with {first}."))?;
     for step in &plan.then {

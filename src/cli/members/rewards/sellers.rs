@@ -1,17 +1,17 @@
 //! Asks the node's ledger which shares of a period are not paid, since their members had sold.
 //!
 //! A ledger that has stopped growing knows of no sale since. So a payout waits until the ledger has
-//! a block that is dated after its period. `documents/registrations.rs` has the rule for sellers.
+//! a block that is dated after its period. `api_types/registrations.rs` has the rule for sellers.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::api::ApiClient;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::api::ApiClient;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::network::Network;
-use hypernode_node::documents::MasternodeDocument;
+use hypernode_node::api_types::MasternodeDocument;
 use hypernode_rewards::figures::FiguresDocument;
 use hypernode_rewards::registrations::{
     Earner, LedgerSource, LostRounds, RegistrationSpan, RegistrationsDocument,
@@ -29,7 +29,7 @@ pub(super) fn wait_for_ledger(
     period: &mut FiguresDocument,
     may_end_earlier: bool,
     api: &ApiClient,
-) -> Result<LostShares, Failure> {
+) -> Result<LostShares, CommandError> {
     let FiguresDocument { from, to, .. } = *period;
     let ledger = fetch_registrations(from, to, api)?;
 
@@ -44,7 +44,7 @@ pub(super) fn wait_for_ledger(
                  has sold, and no file is written. Its newest block is of {}",
                 format_to_second(ledger.newest_block_at)
             );
-            return Err(Failure::new(Exit::Later, "ledger_behind", message).action(
+            return Err(CommandError::new(Exit::Later, "ledger_behind", message).action(
                 "try again after the coin's next blocks; if that lasts, check the coin's node",
             ));
         }
@@ -58,7 +58,7 @@ fn fetch_registrations(
     from: Round,
     to: Round,
     api: &ApiClient,
-) -> Result<RegistrationsDocument, Failure> {
+) -> Result<RegistrationsDocument, CommandError> {
     let mut seals = Vec::new();
     let mut next = from;
     loop {
@@ -74,12 +74,12 @@ fn fetch_registrations(
     }
 }
 
-fn is_ledger_growing(api: &ApiClient) -> Result<bool, Failure> {
+fn is_ledger_growing(api: &ApiClient) -> Result<bool, CommandError> {
     let holder: MasternodeDocument = api.fetch_json("/v1/masternode")?;
     Ok(holder.status.ledger.fresh == Some(true))
 }
 
-fn fetch_figures(from: Round, to: Round, api: &ApiClient) -> Result<FiguresDocument, Failure> {
+fn fetch_figures(from: Round, to: Round, api: &ApiClient) -> Result<FiguresDocument, CommandError> {
     let period = api.fetch_json(&format!("/v1/figures?from={from}&to={to}&left=1"))?;
     super::check_exact(&period, api)?;
     Ok(period)
@@ -88,7 +88,7 @@ fn fetch_figures(from: Round, to: Round, api: &ApiClient) -> Result<FiguresDocum
 fn find_lost_rounds(
     mut ledger: RegistrationsDocument,
     period: &FiguresDocument,
-) -> Result<LostRounds, Failure> {
+) -> Result<LostRounds, CommandError> {
     let FiguresDocument { from, to, .. } = *period;
     let mut earners: BTreeMap<String, (Round, Round)> = BTreeMap::new();
     for member in period.members_and_leavers() {
@@ -110,16 +110,16 @@ fn find_lost_rounds(
     }
 }
 
-fn read_whole_ledger(source: &LedgerSource) -> Result<Vec<RegistrationSpan>, Failure> {
+fn read_whole_ledger(source: &LedgerSource) -> Result<Vec<RegistrationSpan>, CommandError> {
     let network = Network::parse(&source.network).map_err(|error| {
-        Failure::new(Exit::Failed, "old_node", "its network is not understood")
+        CommandError::new(Exit::Failed, "old_node", "its network is not understood")
             .with_cause(&error)
             .action("run the same release as the node")
     })?;
     replay_registrations(Path::new(&source.file), &network)
 }
 
-fn count_shares(lost_rounds: &LostRounds, api: &ApiClient) -> Result<LostShares, Failure> {
+fn count_shares(lost_rounds: &LostRounds, api: &ApiClient) -> Result<LostShares, CommandError> {
     let mut lost = LostShares::new();
     for ((from, to), sellers) in lost_rounds {
         for payee in fetch_figures(*from, *to, api)?.into_payees() {

@@ -3,12 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::config::Layers;
-use hypernode_base::input::network_file;
-use hypernode_base::text::output::Output;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::config::Layers;
+use hypernode_cli_support::input::network_file;
+use hypernode_cli_support::text::output::Output;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::network::{Network, Source};
 use hypernode_node::host::clock::SystemClock;
@@ -71,7 +71,7 @@ impl Check {
         })
     }
 
-    pub(super) fn judge(&self, global: &GlobalOptions) -> Result<Verdict, Failure> {
+    pub(super) fn judge(&self, global: &GlobalOptions) -> Result<Verdict, CommandError> {
         let file = match &self.file {
             Some(file) => file.clone(),
             None => global.network_file()?,
@@ -127,7 +127,7 @@ impl Verdict {
         self.errors.extend(fatal);
     }
 
-    pub(super) fn print(&self, out: &mut Output) -> Result<(), Failure> {
+    pub(super) fn print(&self, out: &mut Output) -> Result<(), CommandError> {
         let Verdict { file, errors, warnings, notes, network, .. } = self;
         let name = file.display();
         let style = out.style();
@@ -159,10 +159,10 @@ fn check_ledger(
     file: &Path,
     ledger: Option<&Path>,
     now: Timestamp,
-) -> Result<(Vec<Risk>, Vec<String>), Failure> {
+) -> Result<(Vec<Risk>, Vec<String>), CommandError> {
     match ledger {
         Some(_) if network.source != Source::Ledger => {
-            Err(Failure::usage("this network has no PoW ledger").action("leave out --ledger"))
+            Err(CommandError::usage("this network has no PoW ledger").action("leave out --ledger"))
         }
         Some(path) => Ok(ledger_check::find_risks_and_notes(network, file, path, now)),
         None if launch_check::applies_to(network) => {

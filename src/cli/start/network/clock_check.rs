@@ -4,8 +4,8 @@
 use std::io::{self, IsTerminal};
 use std::time::Duration;
 
-use hypernode_base::failure::Failure;
-use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::text::output::{Output, print_stderr};
 use hypernode_core::types::network::ClockSource;
 use hypernode_node::host::clock::{SystemClock, sleep};
 
@@ -19,7 +19,7 @@ pub(super) fn choose(
     given: Option<ClockSource>,
     may_ask: bool,
     out: &mut Output,
-) -> Result<ClockSource, Failure> {
+) -> Result<ClockSource, CommandError> {
     if given == Some(ClockSource::Local) {
         return Ok(ClockSource::Local);
     }
@@ -35,7 +35,7 @@ pub(super) fn choose(
     Ok(ClockSource::Synchronised)
 }
 
-fn ask(out: &mut Output) -> Result<ClockSource, Failure> {
+fn ask(out: &mut Output) -> Result<ClockSource, CommandError> {
     if wait_for_time_server(0) {
         return Ok(ClockSource::Synchronised);
     }
@@ -48,7 +48,7 @@ fn ask(out: &mut Output) -> Result<ClockSource, Failure> {
         out.flush()?;
         let mut answer = String::new();
         if !io::stdin().read_line(&mut answer).is_ok_and(|bytes| bytes > 0) {
-            return Err(Failure::usage("give --clock synchronised or --clock local"));
+            return Err(CommandError::usage("give --clock synchronised or --clock local"));
         }
         match answer.trim().to_ascii_lowercase().as_str() {
             "local" => return Ok(ClockSource::Local),

@@ -3,14 +3,14 @@
 
 use std::path::{Path, PathBuf};
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::{api, file, network_file, secret};
-use hypernode_base::text::output::{escape_path, print_stderr, shell_quote};
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::{api, file, network_file, secret};
+use hypernode_cli_support::text::output::{escape_path, print_stderr, shell_quote};
 use hypernode_core::types::key::{PublicKey, SecretKey};
 use hypernode_core::types::network::Network;
-use hypernode_node::documents::Document;
+use hypernode_node::api_types::Document;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -34,7 +34,7 @@ impl FileKind {
     pub(super) fn read<T: DeserializeOwned>(
         &self,
         path: Option<&Path>,
-    ) -> Result<Option<T>, Failure> {
+    ) -> Result<Option<T>, CommandError> {
         let Some(path) = path else { return Ok(None) };
         if !file::exists(path)? {
             return Ok(None);
@@ -53,36 +53,40 @@ impl FileKind {
         }
     }
 
-    pub(super) fn write(&self, path: &Path, document: &impl Serialize) -> Result<(), Failure> {
+    pub(super) fn write(&self, path: &Path, document: &impl Serialize) -> Result<(), CommandError> {
         file::replace(path, &Document::new(self.schema, document).to_json(), FILE_MODE)
     }
 
-    pub(super) fn parse_network(&self, text: &str) -> Result<Network, Failure> {
+    pub(super) fn parse_network(&self, text: &str) -> Result<Network, CommandError> {
         Network::parse(text).map_err(|error| self.damaged(&error))
     }
 
     /// The network of a node's answer. Fails unless it has the id of the one in the file.
-    pub(super) fn own_network(&self, text: &str, in_file: &Network) -> Result<Network, Failure> {
+    pub(super) fn own_network(
+        &self,
+        text: &str,
+        in_file: &Network,
+    ) -> Result<Network, CommandError> {
         let own = self.parse_network(text)?;
         if own.id() != in_file.id() {
             let message = format!("this {} is for another network than the node's", self.name);
-            return Err(Failure::new(Exit::Failed, "other_network", message)
+            return Err(CommandError::new(Exit::Failed, "other_network", message)
                 .action("name its node with --config"));
         }
         Ok(own)
     }
 
-    pub(super) fn changed(&self) -> Failure {
+    pub(super) fn changed(&self) -> CommandError {
         let message = format!("the {} was changed after it was made or signed", self.name);
-        Failure::new(Exit::Damaged, self.code, message)
+        CommandError::new(Exit::Damaged, self.code, message)
             .action("do not sign it; get the file again from whoever made it")
     }
 
     /// Warns that no node has checked the file, or fails if that is not allowed.
-    pub(super) fn go_on_unchecked(&self, is_allowed: bool) -> Result<(), Failure> {
+    pub(super) fn go_on_unchecked(&self, is_allowed: bool) -> Result<(), CommandError> {
         let message = format!("no node here can check this {}", self.name);
         if !is_allowed {
-            return Err(Failure::new(Exit::Failed, "unchecked", message).action(
+            return Err(CommandError::new(Exit::Failed, "unchecked", message).action(
                 "start your node, or name it with --config. For a key that stays offline, first run \
                  this without --key beside your node, and then sign with --unchecked",
             ));
@@ -93,16 +97,16 @@ impl FileKind {
         Ok(())
     }
 
-    fn damaged(&self, error: &dyn std::error::Error) -> Failure {
+    fn damaged(&self, error: &dyn std::error::Error) -> CommandError {
         let message = format!("the file is cut off, damaged, or no {}", self.name);
-        Failure::new(Exit::Damaged, self.code, message)
+        CommandError::new(Exit::Damaged, self.code, message)
             .with_cause(error)
             .action("get the file again from the keeper who has made it with this command")
     }
 }
 
 impl<'a> Keys<'a> {
-    pub(super) fn read(paths: &'a [PathBuf]) -> Result<Keys<'a>, Failure> {
+    pub(super) fn read(paths: &'a [PathBuf]) -> Result<Keys<'a>, CommandError> {
         let mut keys = Vec::new();
         for path in paths {
             let key = secret::read(path).map_err(|failure| {
@@ -118,10 +122,10 @@ impl<'a> Keys<'a> {
         &self,
         allowed: &[PublicKey],
         network: &Network,
-    ) -> Result<impl Iterator<Item = &SecretKey> + use<'_, 'a>, Failure> {
+    ) -> Result<impl Iterator<Item = &SecretKey> + use<'_, 'a>, CommandError> {
         if let Some((path, _)) = self.0.iter().find(|(_, key)| !allowed.contains(&key.public())) {
             let message = format!("{} is no restart key of {}", escape_path(path), network.name);
-            return Err(Failure::new(Exit::Failed, "not_a_restart_key", message).action(format!(
+            return Err(CommandError::new(Exit::Failed, "not_a_restart_key", message).action(format!(
                 "compare `hypernode key show {}` with what `hypernode network trust` shows. If this \
                  node has missed the list that has added the key, repeat that list here with \
                  `hypernode network trust --file FILE`",
@@ -143,7 +147,7 @@ pub(super) fn ask_own_node<T: DeserializeOwned>(
     global: &GlobalOptions,
     route: &str,
     body: &impl Serialize,
-) -> Result<Option<T>, Failure> {
+) -> Result<Option<T>, CommandError> {
     match global.client().and_then(|node| node.post(route, body)) {
         Err(failure) if failure.is_not_running() => Ok(None),
         answer => api::parse(&answer?).map(Some),
@@ -151,7 +155,7 @@ pub(super) fn ask_own_node<T: DeserializeOwned>(
 }
 
 /// Writes the network file that the keepers publish, and warns if no program would read it.
-pub(super) fn write_network_file(path: &Path, text: &str) -> Result<(), Failure> {
+pub(super) fn write_network_file(path: &Path, text: &str) -> Result<(), CommandError> {
     file::create(path, text, FILE_MODE, "network file")?;
     if text.len() as u64 > network_file::FILE_BYTES_MAX {
         print_stderr(format_args!(
@@ -164,17 +168,17 @@ pub(super) fn write_network_file(path: &Path, text: &str) -> Result<(), Failure>
 }
 
 /// Refuses `--unchecked` without the file that it is about.
-pub(super) fn check_unchecked(is_unchecked: bool, file: Option<&Path>) -> Result<(), Failure> {
+pub(super) fn check_unchecked(is_unchecked: bool, file: Option<&Path>) -> Result<(), CommandError> {
     if is_unchecked && file.is_none() {
-        return Err(Failure::usage("--unchecked is for a file that your node has checked")
+        return Err(CommandError::usage("--unchecked is for a file that your node has checked")
             .action("name that file with --file, or leave --unchecked out"));
     }
     Ok(())
 }
 
 /// The failure when keys have signed, more have to, and no file would keep the signatures.
-pub(super) fn unsigned(missing: usize, keys: &str, example_file: &str) -> Failure {
-    Failure::new(Exit::Failed, "unsigned", format!("{missing} more of the {keys} must sign"))
+pub(super) fn unsigned(missing: usize, keys: &str, example_file: &str) -> CommandError {
+    CommandError::new(Exit::Failed, "unsigned", format!("{missing} more of the {keys} must sign"))
         .action(format!(
             "give --key for each, or collect the signatures with --file {example_file}"
         ))

@@ -8,7 +8,7 @@ use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::name::title;
 use hypernode_core::types::network::{Founder, Network, Source};
 use hypernode_core::types::pow::Coin;
-use hypernode_node::documents::join_line;
+use hypernode_node::api_types::join_line;
 use hypernode_units::duration::words;
 use hypernode_units::number::format_count;
 

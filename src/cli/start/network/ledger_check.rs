@@ -5,18 +5,18 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
-use hypernode_base::text::output::{escape_path, shell_quote};
-use hypernode_base::text::progress::Progress;
+use hypernode_cli_support::text::output::{escape_path, shell_quote};
+use hypernode_cli_support::text::progress::Progress;
 use hypernode_core::coin::registry::leavers::find_entry;
 use hypernode_core::coin::registry::ledger::LedgerFollower;
 use hypernode_core::coin::registry::payees::LargePayee;
-use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
+use hypernode_core::contract::ledger_news::{LedgerError, LedgerNews};
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::network::{Founder, Network};
 use hypernode_core::types::pow::Coin;
+use hypernode_node::api_types::wallet::describe_large_payees;
 use hypernode_node::disk::ledger::LedgerFile;
-use hypernode_node::documents::wallet::describe_large_payees;
 use hypernode_units::date;
 use hypernode_units::duration::words;
 
@@ -97,7 +97,7 @@ fn read(network: &Network, path: &Path) -> Result<Ledger, Risk> {
                 );
                 tries = 0;
             }
-            LedgerNews::Fault(LedgerFault::Locked) if tries < LOCK_TRIES => {
+            LedgerNews::Fault(LedgerError::Locked) if tries < LOCK_TRIES => {
                 std::thread::sleep(LOCK_PAUSE);
                 tries += 1;
             }
@@ -115,7 +115,7 @@ fn read(network: &Network, path: &Path) -> Result<Ledger, Risk> {
     if let Some((height, what)) = follower.damage() {
         return Err(unreadable(
             path,
-            &LedgerFault::Damaged(format!("from block {height} on: {what}")),
+            &LedgerError::Damaged(format!("from block {height} on: {what}")),
         ));
     }
     let (Some((first, oldest)), Some((height, newest))) = (times.pop_first(), times.pop_last())
@@ -140,7 +140,7 @@ fn read(network: &Network, path: &Path) -> Result<Ledger, Risk> {
     })
 }
 
-fn unreadable(path: &Path, fault: &LedgerFault) -> Risk {
+fn unreadable(path: &Path, fault: &LedgerError) -> Risk {
     let message = format!("{}: {fault}", escape_path(path));
     Risk::new("ledger_unreadable", "ledger", message, fault.action())
 }

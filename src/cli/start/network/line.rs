@@ -1,13 +1,13 @@
 //! `network line`: the line with which anybody joins a public network.
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::CommandResult;
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::join_target::line_failure;
-use hypernode_base::text::output::{Output, print_stderr};
+use hypernode_cli_support::error::CommandResult;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::join_target::line_failure;
+use hypernode_cli_support::text::output::{Output, print_stderr};
 use hypernode_core::types::host_port::HostPort;
-use hypernode_node::documents::join_line::JoinLineDocument;
+use hypernode_node::api_types::join_line::JoinLineDocument;
 
 /// Print the line with which anybody joins a public network. It has no secret, and never expires.
 #[derive(FromArgs, ArgsInfo, Debug)]

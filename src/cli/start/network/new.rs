@@ -5,13 +5,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::config::PORT;
-use hypernode_base::input::host_name::{self, parse_name};
-use hypernode_base::input::period::{Deadline, parse_deadline};
-use hypernode_base::text::output::{Output, shell_quote};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::config::PORT;
+use hypernode_cli_support::input::host_name::{self, parse_name};
+use hypernode_cli_support::input::period::{Deadline, parse_deadline};
+use hypernode_cli_support::text::output::{Output, shell_quote};
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::host_port::HostPort;
@@ -270,9 +270,9 @@ impl New {
     }
 
     /// The value of `--public`. Its port defaults to the one on which the node listens.
-    fn public_endpoint(&self, listen: Endpoint) -> Result<Option<Endpoint>, Failure> {
+    fn public_endpoint(&self, listen: Endpoint) -> Result<Option<Endpoint>, CommandError> {
         let endpoint = self.public.as_deref().map(|text| parse_endpoint(text, listen.port));
-        endpoint.transpose().map_err(|why| Failure::usage(format!("--public: {why}")))
+        endpoint.transpose().map_err(|why| CommandError::usage(format!("--public: {why}")))
     }
 
     fn print(
@@ -281,7 +281,7 @@ impl New {
         member: Name,
         node: &NewNode,
         out: &mut Output,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CommandError> {
         let round = words(network.clock.round_ms());
         let start = words(ms(self.start_delay()));
         out.line(format_args!(
@@ -318,7 +318,7 @@ impl New {
         member: Name,
         public_key: PublicKey,
         listen: Endpoint,
-    ) -> Result<Network, Failure> {
+    ) -> Result<Network, CommandError> {
         let ip = listen.listening_families().find_map(|family| local_ip(listen, family));
         let endpoint = self.public_endpoint(listen)?.or(ip.map(|ip| Endpoint { ip, ..listen }));
         let own = Founder { public_key, name: Some(member), weight: 1, endpoint };
@@ -353,8 +353,8 @@ impl New {
     }
 }
 
-fn invalid_network(error: &NetworkError) -> Failure {
-    Failure::usage("this makes no network").with_cause(error)
+fn invalid_network(error: &NetworkError) -> CommandError {
+    CommandError::usage("this makes no network").with_cause(error)
 }
 
 /// A part of a network file with its founders.
@@ -375,7 +375,7 @@ fn parse_profile(text: &str) -> Result<Profile, String> {
 }
 
 /// Asks what the network is for. `None` if there is no terminal.
-fn ask_profile(out: &mut Output) -> Result<Option<Profile>, Failure> {
+fn ask_profile(out: &mut Output) -> Result<Option<Profile>, CommandError> {
     if !(io::stdin().is_terminal() && out.is_terminal()) {
         return Ok(None);
     }
@@ -387,7 +387,7 @@ fn ask_profile(out: &mut Output) -> Result<Option<Profile>, Failure> {
         out.flush()?;
         let mut answer = String::new();
         if !io::stdin().read_line(&mut answer).is_ok_and(|bytes| bytes > 0) {
-            return Err(Failure::usage("give --for friends or --for programs"));
+            return Err(CommandError::usage("give --for friends or --for programs"));
         }
         match parse_profile(&answer) {
             Ok(profile) => return Ok(Some(profile)),

@@ -12,20 +12,20 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::{api, file, network_file};
-use hypernode_base::text::output::{Output, escape_path, print_stderr, shell_quote};
-use hypernode_core::rules::quorum::is_two_thirds;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::{api, file, network_file};
+use hypernode_cli_support::text::output::{Output, escape_path, print_stderr, shell_quote};
+use hypernode_core::rules::quorum::exceeds_two_thirds;
 use hypernode_core::types::checkpoint::Voter;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::message::restart;
 use hypernode_core::types::network::Network;
-use hypernode_node::documents::VoterDocument;
-use hypernode_node::documents::keepers::{
-    RestartDocument, RestartOrder, TrustDocument, VoteChanges,
+use hypernode_node::api_types::VoterDocument;
+use hypernode_node::api_types::keepers::{
+    RestartDocument, RestartRequest, TrustDocument, VoteChanges,
 };
 use hypernode_node::host::clock::sleep;
 use hypernode_units::duration::words;
@@ -173,7 +173,7 @@ impl Restart {
         if !without.is_empty() {
             let message =
                 "the nodes are divided, and the trust list that reunites them names no voters";
-            return Err(Failure::usage(message).action(
+            return Err(CommandError::usage(message).action(
                 "leave --without out now. Give it again if a restart is still needed afterwards",
             ));
         }
@@ -192,8 +192,12 @@ impl Restart {
         list.run_for(Purpose::Reunite { may_undo_seals: force }, global, out)
     }
 
-    fn order(&self, restart: Option<&restart::Restart>) -> RestartOrder {
-        RestartOrder { restart: restart.cloned(), force: self.force, without: self.without.clone() }
+    fn order(&self, restart: Option<&restart::Restart>) -> RestartRequest {
+        RestartRequest {
+            restart: restart.cloned(),
+            force: self.force,
+            without: self.without.clone(),
+        }
     }
 
     /// Has the keeper's node check a file, and returns the restart as that node describes it.
@@ -201,7 +205,7 @@ impl Restart {
         &self,
         global: &GlobalOptions,
         given: RestartDocument,
-    ) -> Result<RestartDocument, Failure> {
+    ) -> Result<RestartDocument, CommandError> {
         let network = FILE.parse_network(&given.network)?;
         if !given.restart.is_intact(&network) {
             return Err(FILE.changed());
@@ -211,7 +215,7 @@ impl Restart {
         let answer = keeper::ask_own_node::<RestartDocument>(global, "/v1/restart/check", &order)?;
         let Some(checked) = answer else {
             if !self.without.is_empty() {
-                return Err(Failure::usage("--without needs a node, and none runs here")
+                return Err(CommandError::usage("--without needs a node, and none runs here")
                     .action("leave it out: the voters in the file stay as they are"));
             }
             FILE.go_on_unchecked(
@@ -222,7 +226,7 @@ impl Restart {
 
         if !given.restart.is_intact(&FILE.own_network(&checked.network, &network)?) {
             let message = "this restart was signed under another trust list than the node's";
-            return Err(Failure::new(Exit::Failed, "outdated", message)
+            return Err(CommandError::new(Exit::Failed, "outdated", message)
                 .action("delete all copies of its file, and begin again"));
         }
         Ok(RestartDocument { restart: given.restart, ..checked })
@@ -230,7 +234,7 @@ impl Restart {
 
     /// Asks the node for an unsigned restart. The blocks of the present round will be dropped, so
     /// if it is too late to forge others, this waits until the round can be sealed with them.
-    fn draft(&self, global: &GlobalOptions) -> Result<RestartDocument, Failure> {
+    fn draft(&self, global: &GlobalOptions) -> Result<RestartDocument, CommandError> {
         FILE.note_new_file(self.file.as_deref());
         let node = global.client()?;
         let order = self.order(None);
@@ -261,7 +265,7 @@ impl Restart {
         &self,
         global: &GlobalOptions,
         document: &RestartDocument,
-    ) -> Result<Option<PathBuf>, Failure> {
+    ) -> Result<Option<PathBuf>, CommandError> {
         let listed = document.restart.to_listed();
         let path = self.network_file(&document.restart);
         // A restart cannot be repeated, so a path that does not work must be found before it.
@@ -299,7 +303,7 @@ impl Restart {
     }
 
     /// Fails if the new network file could not be written.
-    fn check_network_file(&self, restart: &restart::Restart) -> Result<(), Failure> {
+    fn check_network_file(&self, restart: &restart::Restart) -> Result<(), CommandError> {
         match file::check_creatable(&self.network_file(restart), "network file") {
             Err(failure) if failure.has_code("exists") && self.out.is_none() => Err(failure.action(
                 "nothing is sent. You may have sent a restart for this seal before, and a second \
@@ -315,7 +319,7 @@ impl Restart {
         report: &RestartReport,
         network: &Network,
         out: &mut Output,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CommandError> {
         let RestartReport { index, id, round, .. } = report;
         let name = &network.name;
         let voters = format_count(report.voters as u64, "voter");
@@ -385,7 +389,7 @@ fn needs_heaviest(voters: &[Voter]) -> bool {
     let weights = voters.iter().map(|voter| u64::from(voter.weight));
     let all: u64 = weights.clone().sum();
     let heaviest = weights.max().unwrap_or(0);
-    !is_two_thirds(all - heaviest, all)
+    !exceeds_two_thirds(all - heaviest, all)
 }
 
 #[cfg(test)]

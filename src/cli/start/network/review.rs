@@ -3,9 +3,9 @@
 use std::fmt;
 use std::path::Path;
 
-use hypernode_base::failure::Failure;
-use hypernode_base::input::network_file;
-use hypernode_base::text::output::Output;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::input::network_file;
+use hypernode_cli_support::text::output::Output;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::{
@@ -51,7 +51,7 @@ impl Finding {
         file: &Path,
         kind: impl fmt::Display,
         out: &mut Output,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CommandError> {
         let line = self.line.map(|line| format!(":{line}")).unwrap_or_default();
         out.line(format_args!("{}{line}: {kind}: {self}", file.display()))?;
         self.action.iter().try_for_each(|action| out.line(format_args!("    what to do: {action}")))

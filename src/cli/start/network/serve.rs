@@ -4,12 +4,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::join_target::JoinTarget;
-use hypernode_base::input::{file, secret};
-use hypernode_base::text::output::{Output, escape_path, print_stderr, shell_quote};
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::join_target::JoinTarget;
+use hypernode_cli_support::input::{file, secret};
+use hypernode_cli_support::text::output::{Output, escape_path, print_stderr, shell_quote};
 use hypernode_core::contract::status::LedgerState;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::key::SecretKey;
@@ -74,12 +74,12 @@ struct ServeDocument {
 impl Serve {
     pub(super) fn run(mut self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         if global.config.is_some() {
-            return Err(Failure::usage("this command sets up the installed node")
+            return Err(CommandError::usage("this command sets up the installed node")
                 .action("leave out --config"));
         }
         let JoinTarget::Public(network) = JoinTarget::given(std::slice::from_ref(&self.line))?
         else {
-            return Err(Failure::usage("this is a friend's invitation")
+            return Err(CommandError::usage("this is a friend's invitation")
                 .action("give it to `hypernode join`"));
         };
         let options = ServerOptions {
@@ -120,14 +120,16 @@ impl Serve {
         Ok(exit)
     }
 
-    fn ledger_source(&self) -> Result<LedgerSource, Failure> {
+    fn ledger_source(&self) -> Result<LedgerSource, CommandError> {
         let coin_node =
             coin_node(self.coin_user.as_deref(), self.rpc.as_deref(), self.cookie.as_deref())?;
         match (coin_node, &self.ledger) {
             (Some(coin_node), None) => Ok(LedgerSource::Follower(coin_node)),
             (None, Some(ledger)) => Ok(LedgerSource::File(absolute(ledger)?)),
-            (Some(_), Some(_)) | (None, None) => Err(Failure::usage("a server needs one ledger")
-                .action("give --coin-user USER for a relative of Bitcoin, or else --ledger FILE")),
+            (Some(_), Some(_)) | (None, None) => Err(CommandError::usage(
+                "a server needs one ledger",
+            )
+            .action("give --coin-user USER for a relative of Bitcoin, or else --ledger FILE")),
         }
     }
 
@@ -136,7 +138,7 @@ impl Serve {
         outcome: &ServerOutcome,
         network: &Network,
         out: &mut Output,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CommandError> {
         let role = match (outcome.founder, outcome.reader) {
             (true, true) => "a founder and a reader",
             (true, false) => "a founder",
@@ -175,7 +177,7 @@ impl Serve {
 
 /// The check has read the ledger as root. The node reads it as another user and in a sandbox, so
 /// only the node can tell whether that works.
-fn require_ledger_is_read(global: &GlobalOptions) -> Result<(), Failure> {
+fn require_ledger_is_read(global: &GlobalOptions) -> Result<(), CommandError> {
     let api = global.client()?;
     let mut fault = None;
     for _ in 0..POLLS_MAX {
@@ -200,7 +202,7 @@ fn require_ledger_is_read(global: &GlobalOptions) -> Result<(), Failure> {
 
     let Some(why) = fault else { return Ok(()) };
     let message = format!("the node runs, but cannot read its ledger: {why}");
-    Err(Failure::new(Exit::Failed, "ledger_unreadable", message).action(
+    Err(CommandError::new(Exit::Failed, "ledger_unreadable", message).action(
         "let the user hypernode read that file and its folder, which must not be in /tmp. Then run \
          `sudo systemctl restart hypernode`, and this command again",
     ))
@@ -211,10 +213,10 @@ pub(super) fn coin_node(
     user: Option<&str>,
     rpc: Option<&str>,
     cookie: Option<&Path>,
-) -> Result<Option<CoinNode>, Failure> {
+) -> Result<Option<CoinNode>, CommandError> {
     let Some(user) = user else {
         if rpc.is_some() || cookie.is_some() {
-            return Err(Failure::usage("--rpc and --cookie go with --coin-user"));
+            return Err(CommandError::usage("--rpc and --cookie go with --coin-user"));
         }
         return Ok(None);
     };
@@ -239,7 +241,7 @@ pub(super) fn command_text(ledger: &LedgerSource, join_line: &str) -> String {
 }
 
 /// A backup may have any mode, unlike a node's key file.
-fn read_key(path: &Path) -> Result<SecretKey, Failure> {
+fn read_key(path: &Path) -> Result<SecretKey, CommandError> {
     if path == Path::new("-") {
         return secret::parse(&file::read_stdin(KEY_FILE_BYTES_MAX)?, "standard input");
     }

@@ -13,16 +13,16 @@ mod text;
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::{CommandResult, Failure};
-use hypernode_base::global_options::GlobalOptions;
-use hypernode_base::input::{api, file, network_file};
-use hypernode_base::text::output::Output;
+use hypernode_cli_support::error::{CommandError, CommandResult};
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::global_options::GlobalOptions;
+use hypernode_cli_support::input::{api, file, network_file};
+use hypernode_cli_support::text::output::Output;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::trust_list::TrustList;
 use hypernode_core::types::network::{LedgerReader, Network};
-use hypernode_node::documents::keepers::{MemberElsewhere, TrustDocument};
+use hypernode_node::api_types::keepers::{MemberElsewhere, TrustDocument};
 use serde::Serialize;
 
 use super::keeper::{self, FileKind, Keys};
@@ -210,7 +210,7 @@ impl Trust {
     }
 
     /// Refuses the options that would have no effect.
-    fn check_options(&self, purpose: Purpose) -> Result<(), Failure> {
+    fn check_options(&self, purpose: Purpose) -> Result<(), CommandError> {
         keeper::check_unchecked(self.unchecked, self.file.as_deref())?;
         if !self.only_shows(purpose) {
             return Ok(());
@@ -227,7 +227,7 @@ impl Trust {
             ("--may-halt", self.may_halt),
         ];
         match options.iter().find(|(_, is_given)| *is_given) {
-            Some((option, _)) => Err(Failure::usage(format!("{option} is for a new list"))
+            Some((option, _)) => Err(CommandError::usage(format!("{option} is for a new list"))
                 .action("give a change, --key or --file, or leave it out")),
             None => Ok(()),
         }
@@ -276,7 +276,7 @@ impl Trust {
         list: &TrustList,
         network: &Network,
         global: &GlobalOptions,
-    ) -> Result<Vec<String>, Failure> {
+    ) -> Result<Vec<String>, CommandError> {
         let mut warnings = new_readers::list_unregistered(list, network, &global.client()?);
         if !self.force && !self.no_visit {
             warnings.extend(new_readers::visit(list, network)?);
@@ -289,7 +289,7 @@ impl Trust {
         purpose: Purpose,
         list: &TrustList,
         network: &Network,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CommandError> {
         if !list.readers.is_empty() || network.readers().is_empty() || self.no_readers || self.force
         {
             return Ok(());
@@ -304,14 +304,14 @@ impl Trust {
                  new ones with `hypernode network trust`"
             }
         };
-        Err(Failure::new(Exit::Failed, "no_readers", message).action(action))
+        Err(CommandError::new(Exit::Failed, "no_readers", message).action(action))
     }
 
     fn read_or_draft(
         &self,
         purpose: Purpose,
         global: &GlobalOptions,
-    ) -> Result<TrustDocument, Failure> {
+    ) -> Result<TrustDocument, CommandError> {
         let Some(given) = FILE.read::<TrustDocument>(self.file.as_deref())? else {
             if purpose == Purpose::Change {
                 FILE.note_new_file(self.file.as_deref());
@@ -319,7 +319,7 @@ impl Trust {
             // A keeper who mistypes the file's name would otherwise sign a new list without changes.
             let changes_nothing = purpose == Purpose::Change && !self.has_changes();
             if changes_nothing && self.file.is_some() && !self.key.is_empty() {
-                return Err(Failure::usage("no change is given for that list").action(
+                return Err(CommandError::usage("no change is given for that list").action(
                     "check the file's name. To void a restart with a list that changes nothing, first \
                      make the file by running this without --key",
                 ));
@@ -342,7 +342,7 @@ impl Trust {
         given.rival_changes.apply_to(&mut wanted, self.may_leave_rival());
         self.edit(&mut wanted, &network)?;
         if self.has_changes() && wanted != given.next.list {
-            return Err(Failure::usage("the file holds a list with other changes")
+            return Err(CommandError::usage("the file holds a list with other changes")
                 .action("sign it with only --file and --key, or give --file a new name"));
         }
         Ok(given)
@@ -355,7 +355,7 @@ impl Trust {
         purpose: Purpose,
         global: &GlobalOptions,
         given: TrustDocument,
-    ) -> Result<(TrustDocument, bool), Failure> {
+    ) -> Result<(TrustDocument, bool), CommandError> {
         let network = FILE.parse_network(&given.network)?;
         if !given.next.is_intact(&network) {
             return Err(FILE.changed());
@@ -383,7 +383,7 @@ impl Trust {
         purpose: Purpose,
         global: &GlobalOptions,
         document: &TrustDocument,
-    ) -> Result<PathBuf, Failure> {
+    ) -> Result<PathBuf, CommandError> {
         let signed = &document.next;
         let path = self
             .out
@@ -404,7 +404,11 @@ impl Trust {
 
     /// Saves a sent list beside its network file, unless `--file` keeps it. Its node may fail before
     /// it has passed the list on, and replaced keys could not sign it again once they are destroyed.
-    fn keep_list(&self, document: &TrustDocument, network_file: &Path) -> Result<PathBuf, Failure> {
+    fn keep_list(
+        &self,
+        document: &TrustDocument,
+        network_file: &Path,
+    ) -> Result<PathBuf, CommandError> {
         if let Some(path) = &self.file {
             return Ok(path.clone());
         }
@@ -421,7 +425,7 @@ impl TrustReport {
         document: &TrustDocument,
         network: &Network,
         signers: &Signers,
-    ) -> Result<TrustReport, Failure> {
+    ) -> Result<TrustReport, CommandError> {
         let signed = &document.next;
         let after = signed.apply_to(network).map_err(|error| FILE.changed().with_cause(&error))?;
         Ok(TrustReport {

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use hypernode_core::contract::discovery::DialFailure;
-use hypernode_core::contract::event::{Answer, Fault, Input, Output, PeerId};
+use hypernode_core::contract::discovery::DialError;
+use hypernode_core::contract::event::{Answer, Blame, Input, Output, PeerId};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::hash;
 
@@ -48,7 +48,7 @@ impl Links {
         for (end, node) in self.ends.clone() {
             if node == one && self.ends.get(&(end ^ 1)) == Some(&other) {
                 self.hang_up(end);
-                let lost = Input::Disconnected { peer: PeerId(end), fault: Fault::None };
+                let lost = Input::Disconnected { peer: PeerId(end), fault: Blame::None };
                 self.inputs.push_back((one, lost));
             }
         }
@@ -93,7 +93,7 @@ impl Links {
                 && !self.separated.contains(&(from.min(**to), from.max(**to)))
         };
         let Some(&to) = self.listening.iter().find(is_target) else {
-            let refused = Input::DialFailed { endpoint, why: DialFailure::Refused };
+            let refused = Input::DialFailed { endpoint, why: DialError::Refused };
             return self.inputs.push_back((from, refused));
         };
         self.dial_count += 1;
@@ -109,7 +109,7 @@ impl Links {
 
     fn hang_up(&mut self, end: u64) {
         self.ends.remove(&end);
-        let event = Input::Disconnected { peer: PeerId(end ^ 1), fault: Fault::None };
+        let event = Input::Disconnected { peer: PeerId(end ^ 1), fault: Blame::None };
         self.inputs.extend(self.ends.remove(&(end ^ 1)).map(|node| (node, event)));
     }
 }

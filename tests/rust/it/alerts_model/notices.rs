@@ -12,11 +12,11 @@ use hypernode_core::types::clock::{Clock, DAY_MS, Round, Timestamp};
 use hypernode_core::types::key::{PublicKey, SecretKey};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::rng::Rng;
-use hypernode_notices::document::NoticeOrder;
+use hypernode_notices::document::NoticeRequest;
 use hypernode_notices::history::{Draft, History, Readers};
 use hypernode_notices::notice::{DECLINE_TOPIC, LIST_TOPIC, Notice, ReaderStatement, TOPIC};
-use hypernode_notices::orders::{Decision, ReaderView, decide_answer};
 use hypernode_notices::quorum::GRACE_MS;
+use hypernode_notices::requests::{Decision, ReaderView, decide_answer};
 use hypernode_notices::standing::{OPEN_POLLS_MAX, Postings, SHOWN_MAX};
 use serde_json::json;
 
@@ -49,7 +49,7 @@ struct Server {
     last_number: u64,
     /// Its records that no block has yet.
     waiting: Vec<Record>,
-    last_order: Option<NoticeOrder>,
+    last_order: Option<NoticeRequest>,
 }
 
 #[derive(Clone)]
@@ -256,9 +256,9 @@ impl NoticeWorld {
         let id = known.get(rng.index(known.len().max(1))).map(|posting| posting.id.clone());
 
         let order = match (choice, id) {
-            (0..11, Some(id)) => NoticeOrder::Confirm { id },
-            (11..13, Some(id)) => NoticeOrder::Withdraw { id },
-            (13, Some(id)) => NoticeOrder::Decline { id },
+            (0..11, Some(id)) => NoticeRequest::Confirm { id },
+            (11..13, Some(id)) => NoticeRequest::Withdraw { id },
+            (13, Some(id)) => NoticeRequest::Decline { id },
             (14, _) => self
                 .servers
                 .get_mut(&reader)
@@ -280,10 +280,14 @@ impl NoticeWorld {
     fn post_and_withdraw_many(&mut self, reader: PublicKey, now: Timestamp) {
         for number in 0..33 {
             let text = format!("Job {number}");
-            let order =
-                NoticeOrder::Post { text, answers: Vec::new(), ends_at: None, is_exact_end: false };
+            let order = NoticeRequest::Post {
+                text,
+                answers: Vec::new(),
+                ends_at: None,
+                is_exact_end: false,
+            };
             let Some(id) = self.run(reader, &order, self.view_of(reader, now), now) else { return };
-            self.run(reader, &NoticeOrder::Withdraw { id }, self.view_of(reader, now), now);
+            self.run(reader, &NoticeRequest::Withdraw { id }, self.view_of(reader, now), now);
         }
     }
 
@@ -291,7 +295,7 @@ impl NoticeWorld {
     fn run(
         &mut self,
         reader: PublicKey,
-        order: &NoticeOrder,
+        order: &NoticeRequest,
         view: ReaderView,
         now: Timestamp,
     ) -> Option<String> {
@@ -305,11 +309,11 @@ impl NoticeWorld {
         self.write(reader, records, now);
 
         match order {
-            NoticeOrder::Post { .. } | NoticeOrder::Confirm { .. } if !is_repeat => {
+            NoticeRequest::Post { .. } | NoticeRequest::Confirm { .. } if !is_repeat => {
                 self.judge.taken_back.remove(&id);
                 self.note_promise(reader, &id, order, now);
             }
-            NoticeOrder::Decline { .. } => {
+            NoticeRequest::Decline { .. } => {
                 let view = self.view_of(reader, now);
                 let waiting = view.postings().waiting_for(&reader, now);
                 assert!(waiting.iter().all(|posting| posting.id != id), "{id} still waits");
@@ -319,11 +323,11 @@ impl NoticeWorld {
         Some(id)
     }
 
-    fn note_promise(&mut self, reader: PublicKey, id: &str, order: &NoticeOrder, now: Timestamp) {
+    fn note_promise(&mut self, reader: PublicKey, id: &str, order: &NoticeRequest, now: Timestamp) {
         let view = self.view_of(reader, now);
         let posting = view.postings().find(id, now).unwrap();
         let notice = posting.notice.clone();
-        if let NoticeOrder::Post { ends_at: Some(end), is_exact_end: true, .. } = order {
+        if let NoticeRequest::Post { ends_at: Some(end), is_exact_end: true, .. } = order {
             assert_eq!(notice.ends_at, *end, "the post has not got its end");
         }
 
@@ -448,11 +452,11 @@ impl NoticeWorld {
     }
 }
 
-fn draw_post(rng: &mut Rng, now: Timestamp) -> NoticeOrder {
+fn draw_post(rng: &mut Rng, now: Timestamp) -> NoticeRequest {
     let answer_count = if rng.one_in(3) { 1 + rng.index(6) } else { 0 };
     let hours = LENGTHS_HOURS[rng.index(LENGTHS_HOURS.len())];
     let padding = [0, 0, 0, 0, 0, 0, 393, 394][rng.index(8)];
-    NoticeOrder::Post {
+    NoticeRequest::Post {
         text: format!("News {:02}{}", rng.below(16), "!".repeat(padding)),
         answers: (0..answer_count).map(|number| number.to_string()).collect(),
         ends_at: (!rng.one_in(5)).then(|| now.plus(hours * HOUR_MS)),

@@ -21,7 +21,7 @@ use hypernode_core::types::member_test::{
     Outcome, Question, TestAnswer, TestId, TestMessage, TestReport, TestRole,
 };
 use hypernode_core::types::message::past::{PastAnswer, PastQuestion};
-use hypernode_core::types::message::{ByeReason, Hello, KIND_LATER, Message, Tip, body_max};
+use hypernode_core::types::message::{ByeReason, Hello, KIND_LATER, PeerMessage, Tip, body_max};
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::peer_record::{AddressMessage, PeerRecord, PortState};
@@ -32,7 +32,7 @@ use hypernode_core::types::sign::{
     BlockRecord, Lock, ProtectionState, SignState, UnprovenReason, VoteRecord,
 };
 use hypernode_core::types::tx::Body;
-use hypernode_core::types::watch::{Entrusted, LifeSign, Occasion, Told, WatchMessage};
+use hypernode_core::types::watch::{LifeSign, Occasion, Told, WatchMessage, WatcherAssignment};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
@@ -54,7 +54,7 @@ fn chain(sample: &Sample) -> (Block, Block) {
     (first, second)
 }
 
-fn messages(sample: &Sample) -> Vec<(&'static str, Message)> {
+fn messages(sample: &Sample) -> Vec<(&'static str, PeerMessage)> {
     let (first, second) = chain(sample);
     let ids: Vec<_> = second.messages.iter().map(|tx| tx.id()).collect();
     let (point, request) = (second.header.point(), 300);
@@ -72,24 +72,24 @@ fn messages(sample: &Sample) -> Vec<(&'static str, Message)> {
     let headers = vec![first.header.clone(), second.header.clone()];
     let points = vec![first.header.point(), point];
     vec![
-        ("hello", Message::Hello(Hello { key: public, signature, version: 0x0102_0003 })),
-        ("ping", Message::Ping { nonce: 0x0123_4567_89ab_cdef }),
-        ("pong", Message::Pong { nonce: 7, clock: Timestamp(1_700_000_000_123) }),
-        ("tip", Message::Tip(tip)),
-        ("tip_without_juror", Message::Tip(Tip { forger: None, ..tip })),
-        ("have", Message::Have(ids.clone())),
-        ("want", Message::Want(ids[..1].to_vec())),
-        ("messages", Message::Messages(second.messages.clone())),
-        ("new_block", Message::NewBlock { header: second.header.clone(), ids }),
-        ("want_bodies", Message::WantBodies { request, points: points.clone() }),
-        ("bodies", Message::Bodies { request, bodies: vec![first.messages, second.messages] }),
-        ("find", Message::Find { request, locator: points }),
-        ("intersect", Message::Intersect { request, point }),
-        ("want_ancestors", Message::WantAncestors { request, of: sample.genesis().point }),
-        ("want_headers", Message::WantHeaders { request, above: sample.genesis().point }),
-        ("headers", Message::Headers { request, headers }),
-        ("gone", Message::Gone { request: u32::MAX }),
-        ("floor", Message::Floor(Height(300))),
+        ("hello", PeerMessage::Hello(Hello { key: public, signature, version: 0x0102_0003 })),
+        ("ping", PeerMessage::Ping { nonce: 0x0123_4567_89ab_cdef }),
+        ("pong", PeerMessage::Pong { nonce: 7, clock: Timestamp(1_700_000_000_123) }),
+        ("tip", PeerMessage::Tip(tip)),
+        ("tip_without_juror", PeerMessage::Tip(Tip { forger: None, ..tip })),
+        ("have", PeerMessage::Have(ids.clone())),
+        ("want", PeerMessage::Want(ids[..1].to_vec())),
+        ("messages", PeerMessage::Messages(second.messages.clone())),
+        ("new_block", PeerMessage::NewBlock { header: second.header.clone(), ids }),
+        ("want_bodies", PeerMessage::WantBodies { request, points: points.clone() }),
+        ("bodies", PeerMessage::Bodies { request, bodies: vec![first.messages, second.messages] }),
+        ("find", PeerMessage::Find { request, locator: points }),
+        ("intersect", PeerMessage::Intersect { request, point }),
+        ("want_ancestors", PeerMessage::WantAncestors { request, of: sample.genesis().point }),
+        ("want_headers", PeerMessage::WantHeaders { request, above: sample.genesis().point }),
+        ("headers", PeerMessage::Headers { request, headers }),
+        ("gone", PeerMessage::Gone { request: u32::MAX }),
+        ("floor", PeerMessage::Floor(Height(300))),
         ("want_link", want_past(PastQuestion::Link { from: 300 })),
         ("want_base", want_past(PastQuestion::Base)),
         (
@@ -103,18 +103,18 @@ fn messages(sample: &Sample) -> Vec<(&'static str, Message)> {
         ),
         (
             "no_old_blocks",
-            Message::Past {
+            PeerMessage::Past {
                 request,
                 answer: Box::new(PastAnswer::Blocks { blocks: Vec::new(), next: Height(301) }),
             },
         ),
-        ("bye", Message::Bye(ByeReason::Stopping)),
-        ("bye_last_reason", Message::Bye(ByeReason::Probe)),
+        ("bye", PeerMessage::Bye(ByeReason::Stopping)),
+        ("bye_last_reason", PeerMessage::Bye(ByeReason::Probe)),
     ]
 }
 
-fn want_past(question: PastQuestion) -> Message {
-    Message::WantPast { request: 7, question }
+fn want_past(question: PastQuestion) -> PeerMessage {
+    PeerMessage::WantPast { request: 7, question }
 }
 
 fn checkpoint(block: &Block) -> Checkpoint {
@@ -132,7 +132,7 @@ fn checkpoint(block: &Block) -> Checkpoint {
 }
 
 /// What voters send, and what is sent of seals.
-fn seal_messages(sample: &Sample) -> Vec<(&'static str, Message)> {
+fn seal_messages(sample: &Sample) -> Vec<(&'static str, PeerMessage)> {
     let checkpoint = checkpoint(&chain(sample).1);
     let vote = |voter: usize, view, step, value| {
         let key = &sample.keys()[voter];
@@ -145,7 +145,7 @@ fn seal_messages(sample: &Sample) -> Vec<(&'static str, Message)> {
     };
     let proposal = |view, prepared| {
         let vote = vote(1, view, Step::Propose, value);
-        Message::Proposal(Box::new(Proposal { vote, checkpoint, prepared }))
+        PeerMessage::Proposal(Box::new(Proposal { vote, checkpoint, prepared }))
     };
     let registered = Registered {
         address: sample.network.address_of(&sample.keys()[0].public()),
@@ -173,27 +173,27 @@ fn seal_messages(sample: &Sample) -> Vec<(&'static str, Message)> {
     vec![
         ("proposal", proposal(0, None)),
         ("proposal_with_prepare_quorum", proposal(2, Some(quorum(1, Step::Prepare)))),
-        ("vote", Message::Vote(votes[0])),
-        ("vote_for_nothing", Message::Vote(votes[1])),
+        ("vote", PeerMessage::Vote(votes[0])),
+        ("vote_for_nothing", PeerMessage::Vote(votes[1])),
         (
             "want_votes",
-            Message::WantVotes { index: 300, view: 2, prepares: vec![0b101], commits: vec![] },
+            PeerMessage::WantVotes { index: 300, view: 2, prepares: vec![0b101], commits: vec![] },
         ),
-        ("votes", Message::Votes(votes)),
-        ("prepared", Message::Prepared(Box::new(quorum(1, Step::Prepare)))),
-        ("want_seals", Message::WantSeals { request, after: 299 }),
-        ("seals", Message::Seals { request, seals: vec![unchanged, changed] }),
-        ("want_state", Message::WantState { request, index: 300, part: 1 }),
-        ("state", Message::State { request, bytes_total: 600_000, bytes: vec![7; 5] }),
-        ("address_summary", Message::Addresses(summary)),
-        ("address_want", Message::Addresses(AddressMessage::Want { buckets: 5 })),
-        ("address_records", Message::Addresses(AddressMessage::Records(vec![record]))),
-        ("probe", Message::Addresses(AddressMessage::Probe(endpoint))),
-        ("probed", Message::Addresses(AddressMessage::Probed(endpoint, PortState::OtherNode))),
-        ("join", Message::Join(Box::new(join_request(sample)))),
+        ("votes", PeerMessage::Votes(votes)),
+        ("prepared", PeerMessage::Prepared(Box::new(quorum(1, Step::Prepare)))),
+        ("want_seals", PeerMessage::WantSeals { request, after: 299 }),
+        ("seals", PeerMessage::Seals { request, seals: vec![unchanged, changed] }),
+        ("want_state", PeerMessage::WantState { request, index: 300, part: 1 }),
+        ("state", PeerMessage::State { request, bytes_total: 600_000, bytes: vec![7; 5] }),
+        ("address_summary", PeerMessage::Addresses(summary)),
+        ("address_want", PeerMessage::Addresses(AddressMessage::Want { buckets: 5 })),
+        ("address_records", PeerMessage::Addresses(AddressMessage::Records(vec![record]))),
+        ("probe", PeerMessage::Addresses(AddressMessage::Probe(endpoint))),
+        ("probed", PeerMessage::Addresses(AddressMessage::Probed(endpoint, PortState::OtherNode))),
+        ("join", PeerMessage::Join(Box::new(join_request(sample)))),
         (
             "joined",
-            Message::Joined {
+            PeerMessage::Joined {
                 verdict: JoinVerdict::Stands {
                     name: Name::parse("dora").expect("a name"),
                     is_taken: true,
@@ -205,12 +205,12 @@ fn seal_messages(sample: &Sample) -> Vec<(&'static str, Message)> {
 }
 
 /// What the two sides of a test send each other.
-fn test_messages() -> [(&'static str, Message); 4] {
+fn test_messages() -> [(&'static str, PeerMessage); 4] {
     let test = TestId { slot: Slot(2), index: 1 };
     let question = Question { round: Round(3), test, nonce: 7, height: 300 };
-    let answer = |answer| Message::Test(TestMessage::Answer { nonce: 7, answer });
+    let answer = |answer| PeerMessage::Test(TestMessage::Answer { nonce: 7, answer });
     [
-        ("test_question", Message::Test(TestMessage::Question(question))),
+        ("test_question", PeerMessage::Test(TestMessage::Question(question))),
         ("test_solution", answer(TestAnswer::Solution(vec![9; 32]))),
         ("test_missing", answer(TestAnswer::Missing)),
         ("test_declined", answer(TestAnswer::Declined)),
@@ -218,11 +218,11 @@ fn test_messages() -> [(&'static str, Message); 4] {
 }
 
 /// What members say about who is there.
-fn watch_messages(sample: &Sample) -> Vec<(&'static str, Message)> {
+fn watch_messages(sample: &Sample) -> Vec<(&'static str, PeerMessage)> {
     let identity = (&sample.keys()[0], &*sample.network, &sample.verifier);
     let [_, member, watcher] = [0, 1, 2].map(|at| sample.keys()[at].public());
     let at = Timestamp(1_700_000_000_000);
-    let order = Entrusted {
+    let order = WatcherAssignment {
         contact: Contact::parse("mailto:anna@example.org").ok(),
         watchers: vec![watcher],
         muted_until: Timestamp(0),
@@ -236,7 +236,7 @@ fn watch_messages(sample: &Sample) -> Vec<(&'static str, Message)> {
         ("watch_told", WatchMessage::Told(told)),
     ]
     .into_iter()
-    .map(|(name, message)| (name, Message::Watch(Box::new(message))))
+    .map(|(name, message)| (name, PeerMessage::Watch(Box::new(message))))
     .collect()
 }
 
@@ -258,7 +258,7 @@ fn frames_of_every_kind_of_message() {
     let messages = messages(&sample).into_iter().chain(seal_messages(&sample));
     for (name, message) in messages.chain(watch_messages(&sample)).chain(test_messages()) {
         let frame = message.to_frame();
-        assert_eq!(Message::from_body(message.kind(), &frame[5..]), Ok(Some(message.clone())));
+        assert_eq!(PeerMessage::from_body(message.kind(), &frame[5..]), Ok(Some(message.clone())));
         kinds.insert(message.kind());
         made.insert(name.to_owned(), json!(hex::encode(&frame)));
     }

@@ -22,7 +22,7 @@ use hypernode_core::types::member_test::{
 };
 use hypernode_core::types::message::past::PastQuestion;
 use hypernode_core::types::message::space::SpaceMessage;
-use hypernode_core::types::message::{ByeReason, Hello, Message, Tip};
+use hypernode_core::types::message::{ByeReason, Hello, PeerMessage, Tip};
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::Setting;
 use hypernode_core::types::peer_record::{AddressMessage, PeerRecord, PortState};
@@ -35,7 +35,7 @@ use hypernode_core::types::sign::{
 };
 use hypernode_core::types::tx::{Body, Tx};
 use hypernode_core::types::watch::{
-    Entrusted, LifeSign, Occasion, Told, WATCHERS_MAX, WatchMessage,
+    LifeSign, Occasion, Told, WATCHERS_MAX, WatchMessage, WatcherAssignment,
 };
 use proptest::collection::vec;
 use proptest::option;
@@ -155,7 +155,12 @@ fn watch_message() -> impl Strategy<Value = WatchMessage> {
         ),
         (contact, vec(key(), 0..=WATCHERS_MAX), time(), time()).prop_map(
             |(contact, watchers, muted_until, tested_at)| {
-                WatchMessage::Entrust(Entrusted { contact, watchers, muted_until, tested_at })
+                WatchMessage::Entrust(WatcherAssignment {
+                    contact,
+                    watchers,
+                    muted_until,
+                    tested_at,
+                })
             }
         ),
         (key(), occasion(), time(), key(), signature()).prop_map(
@@ -323,7 +328,7 @@ fn reason() -> impl Strategy<Value = ByeReason> {
 }
 
 /// Every kind of message, with lists that fit.
-pub fn message() -> impl Strategy<Value = Message> {
+pub fn message() -> impl Strategy<Value = PeerMessage> {
     prop_oneof![chain_message(), seal_message()]
 }
 
@@ -355,73 +360,73 @@ fn join_verdict() -> impl Strategy<Value = JoinVerdict> {
     ]
 }
 
-fn seal_message() -> impl Strategy<Value = Message> {
+fn seal_message() -> impl Strategy<Value = PeerMessage> {
     let request = any::<u32>;
     let bits = || vec(any::<u8>(), 0..5);
     prop_oneof![
-        proposal().prop_map(|proposal| Message::Proposal(Box::new(proposal))),
-        vote().prop_map(Message::Vote),
+        proposal().prop_map(|proposal| PeerMessage::Proposal(Box::new(proposal))),
+        vote().prop_map(PeerMessage::Vote),
         (number(), any::<u32>(), bits(), bits()).prop_map(|(index, view, prepares, commits)| {
-            Message::WantVotes { index, view, prepares, commits }
+            PeerMessage::WantVotes { index, view, prepares, commits }
         }),
-        vec(vote(), 0..4).prop_map(Message::Votes),
-        quorum().prop_map(|quorum| Message::Prepared(Box::new(quorum))),
-        (request(), number()).prop_map(|(request, after)| Message::WantSeals { request, after }),
+        vec(vote(), 0..4).prop_map(PeerMessage::Votes),
+        quorum().prop_map(|quorum| PeerMessage::Prepared(Box::new(quorum))),
+        (request(), number())
+            .prop_map(|(request, after)| PeerMessage::WantSeals { request, after }),
         (request(), vec(seal(), 0..3))
-            .prop_map(|(request, seals)| Message::Seals { request, seals }),
-        (request(), number(), any::<u32>()).prop_map(|(request, index, part)| Message::WantState {
-            request,
-            index,
-            part
-        }),
-        join_request().prop_map(|request| Message::Join(Box::new(request))),
-        test_message().prop_map(Message::Test),
-        watch_message().prop_map(|message| Message::Watch(Box::new(message))),
+            .prop_map(|(request, seals)| PeerMessage::Seals { request, seals }),
+        (request(), number(), any::<u32>())
+            .prop_map(|(request, index, part)| PeerMessage::WantState { request, index, part }),
+        join_request().prop_map(|request| PeerMessage::Join(Box::new(request))),
+        test_message().prop_map(PeerMessage::Test),
+        watch_message().prop_map(|message| PeerMessage::Watch(Box::new(message))),
         (join_verdict(), vec(any::<u8>(), 0..60))
-            .prop_map(|(verdict, definition)| Message::Joined { verdict, definition }),
-        address_message().prop_map(Message::Addresses),
+            .prop_map(|(verdict, definition)| PeerMessage::Joined { verdict, definition }),
+        address_message().prop_map(PeerMessage::Addresses),
         (request(), any::<u32>(), vec(any::<u8>(), 0..60)).prop_map(
-            |(request, bytes_total, bytes)| Message::State { request, bytes_total, bytes }
+            |(request, bytes_total, bytes)| PeerMessage::State { request, bytes_total, bytes }
         ),
     ]
 }
 
-fn chain_message() -> impl Strategy<Value = Message> {
+fn chain_message() -> impl Strategy<Value = PeerMessage> {
     let ids = |least| vec(hash().prop_map(TxId), least..5_usize);
     let request = any::<u32>;
     prop_oneof![
         (key(), signature(), any::<u32>()).prop_map(|(key, signature, version)| {
-            Message::Hello(Hello { key, signature, version })
+            PeerMessage::Hello(Hello { key, signature, version })
         }),
-        number().prop_map(|nonce| Message::Ping { nonce }),
+        number().prop_map(|nonce| PeerMessage::Ping { nonce }),
         (number(), number())
-            .prop_map(|(nonce, clock)| Message::Pong { nonce, clock: Timestamp(clock) }),
-        tip().prop_map(Message::Tip),
-        ids(1).prop_map(Message::Have),
-        ids(1).prop_map(Message::Want),
-        vec(tx(), 0..4).prop_map(Message::Messages),
-        (header(), ids(0)).prop_map(|(header, ids)| Message::NewBlock { header, ids }),
+            .prop_map(|(nonce, clock)| PeerMessage::Pong { nonce, clock: Timestamp(clock) }),
+        tip().prop_map(PeerMessage::Tip),
+        ids(1).prop_map(PeerMessage::Have),
+        ids(1).prop_map(PeerMessage::Want),
+        vec(tx(), 0..4).prop_map(PeerMessage::Messages),
+        (header(), ids(0)).prop_map(|(header, ids)| PeerMessage::NewBlock { header, ids }),
         (request(), vec(point(), 1..5))
-            .prop_map(|(request, points)| Message::WantBodies { request, points }),
+            .prop_map(|(request, points)| PeerMessage::WantBodies { request, points }),
         (request(), vec(vec(tx(), 0..3), 1..4))
-            .prop_map(|(request, bodies)| Message::Bodies { request, bodies }),
+            .prop_map(|(request, bodies)| PeerMessage::Bodies { request, bodies }),
         (request(), vec(point(), 1..5))
-            .prop_map(|(request, locator)| Message::Find { request, locator }),
-        (request(), point()).prop_map(|(request, point)| Message::Intersect { request, point }),
-        (request(), point()).prop_map(|(request, above)| Message::WantHeaders { request, above }),
-        (request(), point()).prop_map(|(request, of)| Message::WantAncestors { request, of }),
+            .prop_map(|(request, locator)| PeerMessage::Find { request, locator }),
+        (request(), point()).prop_map(|(request, point)| PeerMessage::Intersect { request, point }),
+        (request(), point())
+            .prop_map(|(request, above)| PeerMessage::WantHeaders { request, above }),
+        (request(), point()).prop_map(|(request, of)| PeerMessage::WantAncestors { request, of }),
         (request(), vec(header(), 0..4))
-            .prop_map(|(request, headers)| Message::Headers { request, headers }),
-        request().prop_map(|request| Message::Gone { request }),
-        any::<[u8; 32]>().prop_map(|key| Message::Cold(ColdMessage::Ask(PublicKey(key)))),
-        number().prop_map(|height| Message::Floor(Height(height))),
-        (request(), number())
-            .prop_map(|(request, index)| Message::Space(SpaceMessage::Index { request, index })),
-        (request(), number()).prop_map(|(request, from)| Message::WantPast {
+            .prop_map(|(request, headers)| PeerMessage::Headers { request, headers }),
+        request().prop_map(|request| PeerMessage::Gone { request }),
+        any::<[u8; 32]>().prop_map(|key| PeerMessage::Cold(ColdMessage::Ask(PublicKey(key)))),
+        number().prop_map(|height| PeerMessage::Floor(Height(height))),
+        (request(), number()).prop_map(|(request, index)| PeerMessage::Space(
+            SpaceMessage::Index { request, index }
+        )),
+        (request(), number()).prop_map(|(request, from)| PeerMessage::WantPast {
             request,
             question: PastQuestion::Link { from }
         }),
-        reason().prop_map(Message::Bye),
+        reason().prop_map(PeerMessage::Bye),
     ]
 }
 

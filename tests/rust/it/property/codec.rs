@@ -16,7 +16,7 @@ use hypernode_core::types::hex;
 use hypernode_core::types::key::{PublicKey, SecretKey};
 use hypernode_core::types::member_test::{Outcome, REPORTS_MAX, TestId, TestReport};
 use hypernode_core::types::message::{
-    BODIES_MAX, FRAME_HEAD, FrameError, HEADERS_MAX, IDS_MAX, LOCATOR_MAX, Message, SEALS_MAX,
+    BODIES_MAX, FRAME_HEAD, FrameError, HEADERS_MAX, IDS_MAX, LOCATOR_MAX, PeerMessage, SEALS_MAX,
     STATE_PART_BYTES, VOTES_MAX, body_max, parse_head,
 };
 use hypernode_core::types::name::Name;
@@ -36,14 +36,14 @@ use crate::harness::sample::{Sample, network_text};
 
 /// Reads a frame as a connection does: head, then body. Nothing when it is refused or for a later
 /// version.
-fn read(frame: &[u8]) -> Option<Message> {
+fn read(frame: &[u8]) -> Option<PeerMessage> {
     let (head, body) = frame.split_at_checked(FRAME_HEAD)?;
     let (kind, length) = parse_head(head.try_into().ok()?).ok()?;
     assert!(length <= body_max(kind).expect("a known kind"));
     if body.len() != length {
         return None;
     }
-    Message::from_body(kind, body).ok()?
+    PeerMessage::from_body(kind, body).ok()?
 }
 
 /// What decodes must be what encodes to these bytes.
@@ -99,7 +99,7 @@ proptest! {
 
     #[test]
     fn arbitrary_bytes_never_panic_the_message_decoder(kind in any::<u8>(), body in vec(any::<u8>(), 0..300)) {
-        match Message::from_body(kind, &body) {
+        match PeerMessage::from_body(kind, &body) {
             Ok(Some(message)) => {
                 prop_assert_eq!(message.kind(), kind);
                 prop_assert_eq!(&message.to_frame()[FRAME_HEAD..], &body[..]);
@@ -219,14 +219,14 @@ fn lists_in_messages_have_limits() {
         sample.block(&sample.genesis(), &state, &[], sample.time(0, 0)).header
     };
     let with = |kind: u8, n: usize| match kind {
-        5 => Message::Have(vec![id; n]),
-        6 => Message::Want(vec![id; n]),
-        7 => Message::Messages(vec![tx.clone(); n]),
-        8 => Message::NewBlock { header: header.clone(), ids: vec![id; n] },
-        9 => Message::WantBodies { request: 1, points: vec![point; n] },
-        10 => Message::Bodies { request: 1, bodies: vec![vec![]; n] },
-        11 => Message::Find { request: 1, locator: vec![point; n] },
-        _ => Message::Headers { request: 1, headers: vec![header.clone(); n] },
+        5 => PeerMessage::Have(vec![id; n]),
+        6 => PeerMessage::Want(vec![id; n]),
+        7 => PeerMessage::Messages(vec![tx.clone(); n]),
+        8 => PeerMessage::NewBlock { header: header.clone(), ids: vec![id; n] },
+        9 => PeerMessage::WantBodies { request: 1, points: vec![point; n] },
+        10 => PeerMessage::Bodies { request: 1, bodies: vec![vec![]; n] },
+        11 => PeerMessage::Find { request: 1, locator: vec![point; n] },
+        _ => PeerMessage::Headers { request: 1, headers: vec![header.clone(); n] },
     };
     let limits = [
         (5, 1, IDS_MAX),
@@ -244,7 +244,7 @@ fn lists_in_messages_have_limits() {
         assert!(!fits(most + 1), "kind {kind} with {} entries", most + 1);
         assert!(least == 0 || !fits(0), "kind {kind} without entries");
     }
-    let two_blocks = Message::Bodies { request: 1, bodies: vec![vec![tx; 1000]; 2] };
+    let two_blocks = PeerMessage::Bodies { request: 1, bodies: vec![vec![tx; 1000]; 2] };
     assert!(read(&two_blocks.to_frame()) == Some(two_blocks), "two large bodies fit in a frame");
 }
 
@@ -269,20 +269,21 @@ fn lists_in_messages_about_seals_have_limits() {
     let registered = sample.anchor.state.registry[0];
     let bits = |prepares: usize, commits: usize| {
         let (prepares, commits) = (vec![1; prepares], vec![1; commits]);
-        Message::WantVotes { index: 1, view: 0, prepares, commits }
+        PeerMessage::WantVotes { index: 1, view: 0, prepares, commits }
     };
-    let proposal = |prepared| Message::Proposal(Box::new(Proposal { vote, checkpoint, prepared }));
-    let prepared = |quorum| Message::Prepared(Box::new(quorum));
-    let seals = |seal: Seal, n: usize| Message::Seals { request, seals: vec![seal; n] };
+    let proposal =
+        |prepared| PeerMessage::Proposal(Box::new(Proposal { vote, checkpoint, prepared }));
+    let prepared = |quorum| PeerMessage::Prepared(Box::new(quorum));
+    let seals = |seal: Seal, n: usize| PeerMessage::Seals { request, seals: vec![seal; n] };
     let with_voters = |n: usize| Seal { voters: Some(vec![voter; n]), ..seal(quorum(0, 0)) };
     let with_registry =
         |n: usize| Seal { registry: Some(vec![registered; n]), ..seal(quorum(0, 0)) };
-    let state = |n: usize| Message::State { request, bytes_total: 1, bytes: vec![1; n] };
+    let state = |n: usize| PeerMessage::State { request, bytes_total: 1, bytes: vec![1; n] };
     let (bytes, voters) = (REGISTRY_MAX / 8, REGISTRY_MAX);
     let cases = [
         (bits(bytes, bytes), bits(bytes + 1, bytes)),
         (bits(bytes, bytes), bits(bytes, bytes + 1)),
-        (Message::Votes(vec![vote; VOTES_MAX]), Message::Votes(vec![vote; VOTES_MAX + 1])),
+        (PeerMessage::Votes(vec![vote; VOTES_MAX]), PeerMessage::Votes(vec![vote; VOTES_MAX + 1])),
         (proposal(Some(quorum(bytes, voters))), proposal(Some(quorum(bytes + 1, voters)))),
         (proposal(None), proposal(Some(quorum(bytes, voters + 1)))),
         (prepared(quorum(bytes, voters)), prepared(quorum(bytes + 1, voters))),
@@ -296,7 +297,7 @@ fn lists_in_messages_about_seals_have_limits() {
     for (number, (fits, too_long)) in cases.into_iter().enumerate() {
         assert!(read(&fits.to_frame()) == Some(fits), "the longest of case {number}");
         let (kind, error) = (too_long.kind(), CodecError::TooLong);
-        let refused = Message::from_body(kind, &too_long.to_frame()[FRAME_HEAD..]);
+        let refused = PeerMessage::from_body(kind, &too_long.to_frame()[FRAME_HEAD..]);
         assert!(refused == Err(FrameError::Body { kind, error }), "case {number}");
     }
 }
@@ -307,7 +308,7 @@ fn list_lengths_are_checked_before_memory_is_reserved() {
     // items first would give another error.
     for (kind, body) in [(10, [0, 129, 1].as_slice()), (23, &[0, 65])] {
         let error = CodecError::TooLong;
-        assert_eq!(Message::from_body(kind, body), Err(FrameError::Body { kind, error }));
+        assert_eq!(PeerMessage::from_body(kind, body), Err(FrameError::Body { kind, error }));
     }
 }
 

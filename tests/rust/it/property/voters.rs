@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use hypernode_core::rules::quorum::is_two_thirds;
+use hypernode_core::rules::quorum::exceeds_two_thirds;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::key::PublicKey;
@@ -40,7 +40,7 @@ fn round(history: &mut History, number: u64, away: &BTreeSet<usize>, next: &[Reg
     let voters = &history.newest().state.voters;
     let all = voters.iter().map(|it| u64::from(it.weight)).sum();
     let there = voters.iter().filter(|it| !is_away(it.public_key));
-    let sealed = blocks > 0 && is_two_thirds(there.map(|it| u64::from(it.weight)).sum(), all);
+    let sealed = blocks > 0 && exceeds_two_thirds(there.map(|it| u64::from(it.weight)).sum(), all);
     if sealed {
         history.seal_with(next);
     }

@@ -12,7 +12,7 @@ use hypernode_core::coin::registry::ledger::LedgerFollower;
 use hypernode_core::contract::event::Input;
 use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::types::network::Network;
-use hypernode_node::disk::ledger::Watch;
+use hypernode_node::disk::ledger::LedgerPoller;
 use serde_json::json;
 
 use super::*;
@@ -176,7 +176,8 @@ fn second_start_goes_on_from_the_summary_of_a_ledger_in_bismuths_order() {
     add_blocks(&ledger, FIRST + 2, 12_000);
     let start = || {
         let mut follower = LedgerFollower::new(Rc::new(Network::main()));
-        let (mut watch, mut blocks) = (Watch::new(&ledger.path(), ledger.dir.path(), 1_000), 0);
+        let (mut watch, mut blocks) =
+            (LedgerPoller::new(&ledger.path(), ledger.dir.path(), 1_000), 0);
         while !follower.is_current() {
             match watch.look(&follower) {
                 Input::LedgerSummary(bytes) => follower.resume(&bytes),

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use hypernode_core::types::hash::TxId;
 use hypernode_core::types::key::SecretKey;
-use hypernode_core::types::message::{BODIES_MAX, ByeReason, Hello, Message};
+use hypernode_core::types::message::{BODIES_MAX, ByeReason, Hello, PeerMessage};
 use hypernode_core::types::point::Point;
-use hypernode_node::documents::PeersDocument;
+use hypernode_node::api_types::PeersDocument;
 
 use super::stranger::{Stranger, connect, connect_narrow};
 use super::target::{Attack, Target};
@@ -54,7 +54,7 @@ fn strangers_that_send_malformed_frames_are_dropped_and_listed() {
         // A peer that returns with a banned key is told so.
         let mut again = handshake(attack);
         let hello = again.hello(&stranger_key(1, TIMES - 1));
-        again.send(&Message::Hello(hello));
+        again.send(&PeerMessage::Hello(hello));
         assert_eq!(again.wait_for_bye(), Some(ByeReason::Banned));
     });
     target.attack("garbage in the channel", |attack| {
@@ -74,7 +74,7 @@ fn strangers_that_send_malformed_frames_are_dropped_and_listed() {
     target.attack("truncated frames", |attack| {
         for number in 0..TIMES {
             let mut stranger = observer(attack, &stranger_key(3, number));
-            let frame = Message::WantSeals { request: 1, after: 0 }.to_frame();
+            let frame = PeerMessage::WantSeals { request: 1, after: 0 }.to_frame();
             stranger.send_plain(&frame[..frame.len() - 1]);
         }
         attack.wait_for_ends("gone", TIMES);
@@ -86,7 +86,7 @@ fn strangers_that_send_malformed_frames_are_dropped_and_listed() {
         for _ in 0..TIMES {
             for (hello, why) in [(&of_node, ByeReason::Own), (&of_other, ByeReason::Identity)] {
                 let mut stranger = handshake(attack);
-                stranger.send(&Message::Hello(hello.clone()));
+                stranger.send(&PeerMessage::Hello(hello.clone()));
                 assert_eq!(stranger.wait_for_bye(), Some(why));
             }
         }
@@ -97,8 +97,9 @@ fn strangers_that_send_malformed_frames_are_dropped_and_listed() {
 
 /// Waits for the node's `Hello`.
 fn hello(stranger: &mut Stranger) -> Hello {
-    let hello = stranger.wait_for_message(|message| matches!(message, Message::Hello(_))).unwrap();
-    let Message::Hello(hello) = hello else { unreachable!("it is one") };
+    let hello =
+        stranger.wait_for_message(|message| matches!(message, PeerMessage::Hello(_))).unwrap();
+    let PeerMessage::Hello(hello) = hello else { unreachable!("it is one") };
     hello
 }
 
@@ -107,7 +108,7 @@ fn flooding_observers_are_dropped_and_bounded_in_memory() {
     let mut target = Target::start(3, &[1, 1], 2, 0);
     target.attack("ten times the budget", |attack| {
         // The node does not answer this message.
-        let burst = Message::Gone { request: 0 }.to_frame().repeat(1_000);
+        let burst = PeerMessage::Gone { request: 0 }.to_frame().repeat(1_000);
         for number in 0..OBSERVERS_MAX {
             let mut stranger = observer(attack, &stranger_key(5, number as u64));
             let bursts = (0..FRAMES / 1_000).take_while(|_| stranger.send_plain(&burst)).count();
@@ -124,7 +125,7 @@ fn flooding_observers_are_dropped_and_bounded_in_memory() {
         // never holds much for them.
         wait_for("that all are dropped", || {
             let ask = |stranger: &mut Stranger| {
-                stranger.send(&Message::WantBodies { request: 0, points: points.clone() })
+                stranger.send(&PeerMessage::WantBodies { request: 0, points: points.clone() })
             };
             (not_reading.iter_mut().filter_map(|it| ask(it).then_some(())).count() == 0)
                 .then_some(())
@@ -136,7 +137,7 @@ fn flooding_observers_are_dropped_and_bounded_in_memory() {
         assert!(ends.keys().all(|it| it == "timeout" || it == "gone"), "{ends:?}");
     });
     target.attack("a byte a second of a frame", |attack| {
-        let frame = Message::Have(vec![TxId(any_hash("nowhere")); 64]).to_frame();
+        let frame = PeerMessage::Have(vec![TxId(any_hash("nowhere")); 64]).to_frame();
         let mut slow: Vec<Stranger> =
             (0..SLOW).map(|number| observer(attack, &stranger_key(8, number))).collect();
         // Send slowly until the node disconnects, long before the frame is complete.
@@ -159,7 +160,7 @@ fn flooding_observers_are_dropped_and_bounded_in_memory() {
         assert_eq!(held.len(), 3 * OBSERVERS_MAX, "each gets in");
         attack.wait_for_ends("full", 2 * OBSERVERS_MAX as u64);
         // The oldest observers were evicted.
-        assert!(held.pop().expect("the newest").send(&Message::Ping { nonce: 1 }));
+        assert!(held.pop().expect("the newest").send(&PeerMessage::Ping { nonce: 1 }));
         assert_eq!(held.remove(0).wait_for_bye(), Some(ByeReason::Full));
         held
     });

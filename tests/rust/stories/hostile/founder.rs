@@ -8,7 +8,7 @@ use hypernode_core::types::block::messages_root;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::hash::{TxId, hash};
 use hypernode_core::types::header::{Header, SignedHeader};
-use hypernode_core::types::message::{IDS_MAX, Message};
+use hypernode_core::types::message::{IDS_MAX, PeerMessage};
 
 use super::stranger::{Stranger, connect};
 use super::target::{Attack, Target};
@@ -30,10 +30,13 @@ fn founder_that_withholds_announced_data_stops_nobody() {
     let mut target = Target::start(5, &WEIGHTS, FOUNDER, 0);
     target.attack("messages that never come", |attack| {
         let ids: Vec<TxId> = (0..ANNOUNCEMENTS * IDS_MAX as u64).map(any_id).collect();
-        let mut founder =
-            founder_that_sends(attack, ids.chunks(IDS_MAX).map(|it| Message::Have(it.to_vec())));
-        let wants =
-            drain_messages(&mut founder).into_iter().filter(|it| matches!(it, Message::Want(_)));
+        let mut founder = founder_that_sends(
+            attack,
+            ids.chunks(IDS_MAX).map(|it| PeerMessage::Have(it.to_vec())),
+        );
+        let wants = drain_messages(&mut founder)
+            .into_iter()
+            .filter(|it| matches!(it, PeerMessage::Want(_)));
         assert_eq!(wants.count(), UNANSWERED_MAX);
         let peers = attack.target.node().peers().peers;
         let owed = peers.iter().map(|peer| peer.unanswered).max();
@@ -49,13 +52,13 @@ fn founder_that_withholds_announced_data_stops_nobody() {
                 for number in 0..2 {
                     let ids = vec![any_id(number)];
                     let header = header(attack, &status, round, slot, number, &ids);
-                    founder.send(&Message::NewBlock { header, ids });
+                    founder.send(&PeerMessage::NewBlock { header, ids });
                 }
             }
             // A block that comes after the next one is asked for by nobody.
             wants += drain_messages(&mut founder)
                 .iter()
-                .filter(|it| matches!(it, Message::Want(_)))
+                .filter(|it| matches!(it, PeerMessage::Want(_)))
                 .count();
             (slots.len() >= 3 && wants > 0).then_some(())
         });
@@ -106,8 +109,11 @@ fn founder(attack: &Attack<'_>) -> Stranger {
 
 /// Connects as the hostile founder and sends `messages`. They are built first, because it could not
 /// answer pings meanwhile.
-fn founder_that_sends(attack: &Attack<'_>, messages: impl Iterator<Item = Message>) -> Stranger {
-    let messages: Vec<Message> = messages.collect();
+fn founder_that_sends(
+    attack: &Attack<'_>,
+    messages: impl Iterator<Item = PeerMessage>,
+) -> Stranger {
+    let messages: Vec<PeerMessage> = messages.collect();
     let mut founder = founder(attack);
     for message in &messages {
         founder.send(message);
@@ -115,8 +121,8 @@ fn founder_that_sends(attack: &Attack<'_>, messages: impl Iterator<Item = Messag
     founder
 }
 
-fn empty_block(header: SignedHeader) -> Message {
-    Message::NewBlock { header, ids: Vec::new() }
+fn empty_block(header: SignedHeader) -> PeerMessage {
+    PeerMessage::NewBlock { header, ids: Vec::new() }
 }
 
 fn any_id(number: u64) -> TxId {
@@ -124,13 +130,13 @@ fn any_id(number: u64) -> TxId {
 }
 
 /// Collects the node's messages until it has handled everything that was sent to it.
-fn drain_messages(stranger: &mut Stranger) -> Vec<Message> {
+fn drain_messages(stranger: &mut Stranger) -> Vec<PeerMessage> {
     const LAST: u64 = 77;
-    stranger.send(&Message::Ping { nonce: LAST });
+    stranger.send(&PeerMessage::Ping { nonce: LAST });
     let mut messages = Vec::new();
     loop {
         match stranger.next().unwrap() {
-            Message::Pong { nonce: LAST, .. } => return messages,
+            PeerMessage::Pong { nonce: LAST, .. } => return messages,
             message => messages.push(message),
         }
     }

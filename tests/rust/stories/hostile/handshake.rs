@@ -4,7 +4,7 @@ use std::io::Write;
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::Duration;
 
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::rng::Rng;
 use hypernode_node::net::noise::{Handshake, Preamble, Role, StaticKey};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -79,7 +79,7 @@ fn slow_handshakes_are_closed() {
             let stream = connect(attack.from, attack.at());
             let mut stranger = Stranger::handshake(stream, attack.network()).unwrap();
             let hello = stranger.hello(&key(9_000 + number));
-            let bytes = stranger.seal(&Message::Hello(hello).to_frame());
+            let bytes = stranger.seal(&PeerMessage::Hello(hello).to_frame());
             greetings.push((stranger, bytes));
         }
         let bytes = preamble(attack.network());

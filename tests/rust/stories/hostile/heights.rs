@@ -9,7 +9,7 @@ use hypernode_core::types::clock::{Height, Round, Slot};
 use hypernode_core::types::hash::BlockHash;
 use hypernode_core::types::header::{Header, SignedHeader};
 use hypernode_core::types::key::SecretKey;
-use hypernode_core::types::message::{ByeReason, HEADERS_MAX, Message, Tip};
+use hypernode_core::types::message::{ByeReason, HEADERS_MAX, PeerMessage, Tip};
 use hypernode_core::types::point::Point;
 
 use super::stranger::{Stranger, connect};
@@ -86,19 +86,19 @@ fn claim_long_chain(attack: &Attack<'_>, key: &SecretKey) -> (Stranger, u32, Poi
     let (round, slot) = (Round(ROUNDS), Slot(0));
     let seal = Anchor::genesis(attack.network()).seal;
     let tip = Tip { point, round, slot, weight: MILLION, seal, forger: None };
-    stranger.send(&Message::Tip(tip));
+    stranger.send(&PeerMessage::Tip(tip));
     let find =
-        stranger.wait_for_message(|message| matches!(message, Message::Find { .. })).unwrap();
-    let Message::Find { request, .. } = find else { unreachable!("it is one") };
-    stranger.send(&Message::Intersect { request, point: genesis(attack.network()) });
+        stranger.wait_for_message(|message| matches!(message, PeerMessage::Find { .. })).unwrap();
+    let PeerMessage::Find { request, .. } = find else { unreachable!("it is one") };
+    stranger.send(&PeerMessage::Intersect { request, point: genesis(attack.network()) });
     let (request, above) = wanted(&mut stranger).unwrap();
     (stranger, request, above)
 }
 
 fn wanted(stranger: &mut Stranger) -> Option<(u32, Point)> {
     let asked =
-        stranger.wait_for_message(|message| matches!(message, Message::WantHeaders { .. }))?;
-    let Message::WantHeaders { request, above } = asked else { return None };
+        stranger.wait_for_message(|message| matches!(message, PeerMessage::WantHeaders { .. }))?;
+    let PeerMessage::WantHeaders { request, above } = asked else { return None };
     Some((request, above))
 }
 
@@ -108,10 +108,12 @@ fn peer_that_claims_a_million_blocks_is_bounded_and_listed() {
     target.attack("a million heights, and no header", |attack| {
         for number in 0..TIMES {
             let (mut stranger, request, _) = claim_long_chain(attack, &key(1_000 + number));
-            stranger.send(&Message::Headers { request, headers: Vec::new() });
+            stranger.send(&PeerMessage::Headers { request, headers: Vec::new() });
             // An honest peer may have lost its chain to a seal, so the connection stays.
-            stranger.send(&Message::Ping { nonce: 1 });
-            assert!(stranger.wait_for_message(|it| matches!(it, Message::Pong { .. })).is_some());
+            stranger.send(&PeerMessage::Ping { nonce: 1 });
+            assert!(
+                stranger.wait_for_message(|it| matches!(it, PeerMessage::Pong { .. })).is_some()
+            );
         }
     });
     target.attack("a million heights, and headers of another chain", |attack| {
@@ -121,7 +123,7 @@ fn peer_that_claims_a_million_blocks_is_bounded_and_listed() {
         let headers = vec![SignedHeader { header, signature }; HEADERS_MAX];
         for number in 0..TIMES {
             let (mut stranger, request, _) = claim_long_chain(attack, &key(2_000 + number));
-            stranger.send(&Message::Headers { request, headers: headers.clone() });
+            stranger.send(&PeerMessage::Headers { request, headers: headers.clone() });
             assert_eq!(stranger.wait_for_bye(), Some(ByeReason::Invalid));
         }
         attack.wait_for_ends("invalid", u64::from(TIMES));
@@ -135,14 +137,14 @@ fn peer_that_claims_a_million_blocks_is_bounded_and_listed() {
         loop {
             let headers = chain.above(&above);
             taken += headers.len();
-            stranger.send(&Message::Headers { request, headers });
+            stranger.send(&PeerMessage::Headers { request, headers });
             // It asks for more, or for bodies when it has enough headers.
-            let is_next = |it: &Message| {
-                matches!(it, Message::WantHeaders { .. })
-                    || taken >= WINDOW_MAX && matches!(it, Message::WantBodies { .. })
+            let is_next = |it: &PeerMessage| {
+                matches!(it, PeerMessage::WantHeaders { .. })
+                    || taken >= WINDOW_MAX && matches!(it, PeerMessage::WantBodies { .. })
             };
             match stranger.wait_for_message(is_next).unwrap() {
-                Message::WantHeaders { request: number, above: point } => {
+                PeerMessage::WantHeaders { request: number, above: point } => {
                     (request, above) = (number, point);
                 }
                 _ => break,

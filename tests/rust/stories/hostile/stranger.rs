@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::key::{Purpose, SecretKey, Verifier};
-use hypernode_core::types::message::{ByeReason, Hello, Message};
+use hypernode_core::types::message::{ByeReason, Hello, PeerMessage};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::version;
-use hypernode_node::net::frame::{FrameDecoder, Owed};
+use hypernode_node::net::frame::{ExpectedResponses, FrameDecoder};
 use hypernode_node::net::noise::{Channel, Handshake, Preamble, Role, StaticKey};
 use rustix::net::{self, AddressFamily, SocketFlags, SocketType, sockopt};
 
@@ -24,7 +24,7 @@ pub struct Stranger {
     stream: TcpStream,
     network: Rc<Network>,
     channel: Channel,
-    owed: Owed,
+    owed: ExpectedResponses,
     decoder: FrameDecoder,
     /// The bytes that this side sent in the handshake.
     pub sent: Vec<u8>,
@@ -98,7 +98,7 @@ impl Stranger {
             sent.extend_from_slice(&output);
             stream.write_all(&output).ok()?;
             if let Some(channel) = channel {
-                let (network, owed) = (Rc::clone(network), Owed::default());
+                let (network, owed) = (Rc::clone(network), ExpectedResponses::default());
                 let decoder = FrameDecoder::new(owed.clone());
                 return Some(Stranger { stream, network, channel, owed, decoder, sent, heard });
             }
@@ -122,13 +122,13 @@ impl Stranger {
     /// Says who this is, and waits until the node has taken it; nothing when it closes instead.
     pub fn greet(mut self, key: &SecretKey) -> Option<Stranger> {
         let hello = self.hello(key);
-        self.send(&Message::Hello(hello));
-        self.wait_for_message(|message| matches!(message, Message::Tip(_)))?;
+        self.send(&PeerMessage::Hello(hello));
+        self.wait_for_message(|message| matches!(message, PeerMessage::Tip(_)))?;
         Some(self)
     }
 
     /// Sends a message; false when the other side has closed.
-    pub fn send(&mut self, message: &Message) -> bool {
+    pub fn send(&mut self, message: &PeerMessage) -> bool {
         self.owed.asked(message);
         self.send_plain(&message.to_frame())
     }
@@ -152,12 +152,12 @@ impl Stranger {
     }
 
     /// The next message; nothing at the end. Pings are answered.
-    pub fn next(&mut self) -> Option<Message> {
+    pub fn next(&mut self) -> Option<PeerMessage> {
         loop {
             while let Some((message, _)) = self.decoder.take().unwrap() {
                 match message {
-                    Message::Ping { nonce } => {
-                        self.send(&Message::Pong { nonce, clock: Timestamp(0) });
+                    PeerMessage::Ping { nonce } => {
+                        self.send(&PeerMessage::Pong { nonce, clock: Timestamp(0) });
                     }
                     message => return Some(message),
                 }
@@ -174,7 +174,10 @@ impl Stranger {
     }
 
     /// Reads messages until one matches `is_it`.
-    pub fn wait_for_message(&mut self, is_it: impl Fn(&Message) -> bool) -> Option<Message> {
+    pub fn wait_for_message(
+        &mut self,
+        is_it: impl Fn(&PeerMessage) -> bool,
+    ) -> Option<PeerMessage> {
         let start = Instant::now();
         loop {
             let message = self.next()?;
@@ -187,8 +190,8 @@ impl Stranger {
 
     /// Reads until the node says goodbye, and returns its reason.
     pub fn wait_for_bye(&mut self) -> Option<ByeReason> {
-        let bye = self.wait_for_message(|message| matches!(message, Message::Bye(_)))?;
-        let Message::Bye(reason) = bye else { return None };
+        let bye = self.wait_for_message(|message| matches!(message, PeerMessage::Bye(_)))?;
+        let PeerMessage::Bye(reason) = bye else { return None };
         Some(reason)
     }
 

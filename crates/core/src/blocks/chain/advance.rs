@@ -14,9 +14,9 @@
 //! chain.
 
 use super::best::Reorg;
-use super::{Chain, Change};
+use super::{Chain, ChainChange};
 use crate::contract::event_context::SignatureBudget;
-use crate::contract::tables::{self, Overlay, Reader};
+use crate::contract::tables::{self, DbView, Overlay};
 use crate::rules::refusal::Refusal;
 use crate::types::header::Header;
 use crate::types::point::Point;
@@ -26,8 +26,8 @@ const BLOCKS_PER_EVENT_MAX: usize = 128;
 
 impl Chain {
     /// Moves towards the best chain as far as one event may, and returns what has changed.
-    pub fn advance(&mut self, db: &mut Overlay, budget: &mut SignatureBudget) -> Change {
-        let mut change = Change::default();
+    pub fn advance(&mut self, db: &mut Overlay, budget: &mut SignatureBudget) -> ChainChange {
+        let mut change = ChainChange::default();
         let mut reorg: Option<Reorg> = None;
         self.store.delete_orphan_bodies(db);
 
@@ -84,7 +84,7 @@ impl Chain {
         mut reorg: Reorg,
         db: &mut Overlay,
         budget: &mut SignatureBudget,
-        change: &mut Change,
+        change: &mut ChainChange,
     ) -> Option<Reorg> {
         if self.tip().point != reorg.fork {
             let Some(undone) = self.best.undo_tip_block(&self.store, &self.seals, db) else {
@@ -113,7 +113,7 @@ impl Chain {
         point: Point,
         db: &mut Overlay,
         budget: &mut SignatureBudget,
-        change: &mut Change,
+        change: &mut ChainChange,
     ) -> bool {
         let check = self.body_check(point, || db.body(&point));
         let tip = self.store.tip_at(&point, db);
@@ -147,7 +147,7 @@ impl Chain {
 
     /// Whether a block names another seal than we have adopted for that index. A restart on another
     /// chain can prove such a block, and we could compute no state after it.
-    fn names_other_seal(&self, header: &Header, db: &dyn Reader) -> bool {
+    fn names_other_seal(&self, header: &Header, db: &dyn DbView) -> bool {
         let named = header.seal;
         let adopted = self.seals.adopted();
         if named.index > adopted.index || named == adopted.seal() {
@@ -158,7 +158,7 @@ impl Chain {
 
     /// One step of a rollback (`Finality::pending_rollback_to`): undoes the last block. False when
     /// the event must end, because the block cannot be read or is sealed.
-    fn roll_back(&mut self, to: &Point, db: &mut Overlay, change: &mut Change) -> bool {
+    fn roll_back(&mut self, to: &Point, db: &mut Overlay, change: &mut ChainChange) -> bool {
         if self.tip().point == *to {
             self.finality.pending_rollback_to = None;
             self.reorg_target = None;
@@ -179,7 +179,7 @@ impl Chain {
         point: Point,
         why: Option<Refusal>,
         db: &mut Overlay,
-        change: &mut Change,
+        change: &mut ChainChange,
     ) {
         if let Some(why) = why {
             self.finality.on_refused(&point, why, &self.store, db);
@@ -191,7 +191,7 @@ impl Chain {
     }
 
     /// Looks for the best chain among all full blocks in memory.
-    pub(super) fn choose_reorg_target(&mut self, db: &dyn Reader) {
+    pub(super) fn choose_reorg_target(&mut self, db: &dyn DbView) {
         for full in self.store.tree.full_block_points() {
             self.consider_as_target(full, db);
         }
@@ -199,7 +199,7 @@ impl Chain {
 
     /// Makes a full block the target if its chain is better than the present target's, or than ours
     /// when there is none.
-    pub(super) fn consider_as_target(&mut self, point: Point, db: &dyn Reader) {
+    pub(super) fn consider_as_target(&mut self, point: Point, db: &dyn DbView) {
         let Some(entry) = self.entry(&point.hash) else { return };
         if self.awaits_certificate(entry, db) {
             return;

@@ -6,9 +6,9 @@
 use std::rc::Rc;
 
 use super::store::BlockStore;
-use super::{ChainTip, Moved};
+use super::{ChainTip, MovedBlock};
 use crate::blocks::history;
-use crate::contract::tables::{self, MainRecord, Overlay, Reader, Table};
+use crate::contract::tables::{self, DbView, MainRecord, Overlay, Table};
 use crate::finality::newest::NewestSeals;
 use crate::rules::sealed::{Anchor, SealedState};
 use crate::rules::state::{ChainState, Undo};
@@ -70,13 +70,13 @@ impl BestChain {
         &self.state
     }
 
-    pub(super) fn contains(&self, point: &Point, db: &dyn Reader) -> bool {
+    pub(super) fn contains(&self, point: &Point, db: &dyn DbView) -> bool {
         *point == self.tip.point
             || *point == self.genesis
             || tables::main_hash(db, point.height) == Some(point.hash)
     }
 
-    pub(super) fn at(&self, height: Height, db: &dyn Reader) -> Option<Point> {
+    pub(super) fn at(&self, height: Height, db: &dyn DbView) -> Option<Point> {
         if height == Height(0) {
             return Some(self.genesis);
         }
@@ -95,7 +95,7 @@ impl BestChain {
         &self,
         target: &Point,
         store: &BlockStore,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Option<Reorg> {
         let mut at = store.tip_at(target, db)?;
         let mut to_apply = Vec::new();
@@ -113,12 +113,12 @@ impl BestChain {
         body: Rc<BlockBody>,
         seals: &NewestSeals,
         db: &mut Overlay,
-    ) -> Moved {
+    ) -> MovedBlock {
         let undo = self.extend(tip, header, &body.messages, seals);
         let record = MainRecord { hash: tip.point.hash, undo };
         db.put(Table::Main, tables::height_key(tip.point.height), &record);
         history::add(db, tip.point.height);
-        Moved { point: tip.point, body }
+        MovedBlock { point: tip.point, body }
     }
 
     /// Moves tip and state on by one block. It writes nothing, so it also serves to load the chain.
@@ -142,7 +142,7 @@ impl BestChain {
         store: &BlockStore,
         seals: &NewestSeals,
         db: &mut Overlay,
-    ) -> Option<Moved> {
+    ) -> Option<MovedBlock> {
         let point = self.tip.point;
         if point == seals.adopted().point() {
             // A sealed block is never undone.
@@ -158,7 +158,7 @@ impl BestChain {
         db.delete(Table::Main, tables::height_key(point.height));
         history::remove(db, point.height);
         self.tip = parent;
-        Some(Moved { point, body })
+        Some(MovedBlock { point, body })
     }
 
     /// The state after the last final block, found by undoing the bounded number above it.
@@ -166,7 +166,7 @@ impl BestChain {
         &self,
         store: &BlockStore,
         seals: &NewestSeals,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Option<ChainState> {
         let mut state = self.state.clone();
         for height in (seals.adopted().height.0 + 1..=self.tip.point.height.0).rev().map(Height) {

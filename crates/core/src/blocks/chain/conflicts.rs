@@ -9,7 +9,7 @@
 use super::best::ForkPath;
 use super::store::previous_of;
 use super::{Chain, Entry};
-use crate::contract::tables::Reader;
+use crate::contract::tables::DbView;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::Height;
 use crate::types::point::Point;
@@ -20,7 +20,7 @@ pub(super) struct SealConflicts<'a> {
     pub seal: &'a Checkpoint,
     /// How the sealed block is connected with the best chain. `None` while headers are missing.
     pub path: Option<&'a ForkPath>,
-    pub db: &'a dyn Reader,
+    pub db: &'a dyn DbView,
 }
 
 impl SealConflicts<'_> {
@@ -74,7 +74,8 @@ impl SealConflicts<'_> {
         let SealConflicts { chain, seal, db, .. } = *self;
         while point.height > seal.height {
             if chain.is_main(&point, db) {
-                return chain.finality.keeps(point.height) && chain.is_main(&seal.point(), db);
+                return chain.finality.keeps_height(point.height)
+                    && chain.is_main(&seal.point(), db);
             }
             let Some(below) = chain.store.parent_point(&point, db) else { return false };
             point = below;

@@ -9,14 +9,14 @@ use std::collections::BTreeSet;
 
 use crate::rules::written::record_number;
 use crate::types::clock::Height;
-use crate::types::message::reserve::Refused;
+use crate::types::message::reserve::RefusedAuthors;
 use crate::types::point::Point;
 use crate::types::tx::Tx;
 
 /// Whose records are declined, and the blocks that have come with such records since.
 #[derive(Debug, Default)]
 pub(super) struct DeclinedBlocks {
-    writers: BTreeSet<Refused>,
+    writers: BTreeSet<RefusedAuthors>,
     /// The declined blocks. All are above the newest certified seal.
     blocks: BTreeSet<Point>,
 }
@@ -47,9 +47,9 @@ impl DeclinedBlocks {
     }
 
     /// Sets whose records are declined from now on. Returns whether that has released any block.
-    pub(super) fn set_writers(&mut self, writers: BTreeSet<Refused>) -> bool {
+    pub(super) fn set_writers(&mut self, writers: BTreeSet<RefusedAuthors>) -> bool {
         let is_relaxed =
-            !writers.is_superset(&self.writers) && !writers.contains(&Refused::Everybody);
+            !writers.is_superset(&self.writers) && !writers.contains(&RefusedAuthors::Everybody);
         self.writers = writers;
         if !is_relaxed || self.blocks.is_empty() {
             return false;

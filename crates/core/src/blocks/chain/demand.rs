@@ -1,7 +1,7 @@
 //! Which rounds are beats, and when other rounds need blocks (`docs/protocol.md` §8, §19).
 
 use super::Chain;
-use crate::contract::tables::Reader;
+use crate::contract::tables::DbView;
 use crate::rules::beats::Beats;
 use crate::rules::sealed::SealedState;
 use crate::types::block::messages_root;
@@ -23,7 +23,7 @@ impl Chain {
     }
 
     /// Whether an unsealed block has a message. Blocks go on until it is sealed, so that forks end.
-    pub fn has_unsealed_message(&self, db: &dyn Reader) -> bool {
+    pub fn has_unsealed_message(&self, db: &dyn DbView) -> bool {
         let sealed_height = self.seals.adopted().height;
         let empty_root = messages_root(&[]);
         let mut block = *self.tip();

@@ -6,7 +6,7 @@
 
 use super::Chain;
 use crate::contract::pruned;
-use crate::contract::tables::Reader;
+use crate::contract::tables::DbView;
 use crate::rules::plan::jurors_of;
 use crate::types::address::Address;
 use crate::types::checkpoint::Checkpoint;
@@ -36,7 +36,7 @@ impl Chain {
         &self,
         low: Height,
         at: (Round, Slot),
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Height {
         let mut low = low.0.max(1);
         let mut high = self.tip().point.height.0 + 1;
@@ -53,7 +53,7 @@ impl Chain {
     }
 
     /// Copies the jurors of the rounds that a seal closes. Call it before the seal is adopted.
-    pub(super) fn keep_draws(&mut self, seal: &Checkpoint, db: &dyn Reader) {
+    pub(super) fn keep_draws(&mut self, seal: &Checkpoint, db: &dyn DbView) {
         let before = self.sealed().checkpoint;
         let mut round = seal.round;
         let mut draws = Vec::new();

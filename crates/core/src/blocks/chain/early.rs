@@ -11,7 +11,7 @@
 //! fork.
 
 use super::{Chain, ChainTip};
-use crate::contract::tables::{self, Reader};
+use crate::contract::tables::{self, DbView};
 use crate::rules::validity::CLOCK_SKEW_MS_MAX;
 use crate::types::clock::{Height, Round, Slot, Timestamp};
 use crate::types::header::Header;
@@ -25,10 +25,10 @@ pub(crate) struct FutureSlotBlocks {
 }
 
 impl Chain {
-    /// Takes the blocks in again that `leave_early` took back, when the slot of the first has
+    /// Takes the blocks in again that `roll_back_future_blocks` took back, when the slot of the first has
     /// begun. While a certified seal is not adopted yet, they may conflict with it and stay away:
     /// its adoption deletes them then.
-    pub fn readmit_early(&mut self, now: Timestamp, db: &dyn Reader) {
+    pub fn readmit_early(&mut self, now: Timestamp, db: &dyn DbView) {
         if self.awaits_seal() {
             return;
         }
@@ -49,7 +49,7 @@ impl Chain {
     /// called when this clock can be trusted, and is not behind those of the others. Sealed blocks
     /// stay, and so does everything while a certified seal is not adopted yet: the early blocks may
     /// be the ones that it seals.
-    pub fn leave_early(&mut self, now: Timestamp, db: &dyn Reader) {
+    pub fn roll_back_future_blocks(&mut self, now: Timestamp, db: &dyn DbView) {
         if self.awaits_seal() || self.has_work() {
             return;
         }
@@ -67,9 +67,9 @@ impl Chain {
     }
 
     /// Leaves out early blocks when the node starts. They are in the database, and often make the
-    /// best chain, which `advance` would follow until `leave_early` takes it back. If the tip
+    /// best chain, which `advance` would follow until `roll_back_future_blocks` takes it back. If the tip
     /// itself is early, the clock may be wrong, and they stay.
-    pub fn skip_early(&mut self, now: Timestamp, db: &dyn Reader) {
+    pub fn skip_early(&mut self, now: Timestamp, db: &dyn DbView) {
         if self.awaits_seal() || self.is_early(self.tip(), now) {
             return;
         }
@@ -113,7 +113,7 @@ impl Chain {
 
     /// The last block of the best chain whose slot has begun. `None` when the newest sealed block
     /// is too early, too.
-    fn last_block_not_in_future(&self, now: Timestamp, db: &dyn Reader) -> Option<ChainTip> {
+    fn last_block_not_in_future(&self, now: Timestamp, db: &dyn DbView) -> Option<ChainTip> {
         let mut tip = *self.tip();
         while self.is_early(&tip, now) {
             if tip.point == self.seals.adopted().point() {
@@ -170,7 +170,7 @@ mod tests {
     fn clock_says(node: &mut SingleNode, round: u64) {
         let now = node.builder.network.clock.start_of(Round(round), Slot(0));
         node.event(1_000, |it, db| it.chain.readmit_early(now, db));
-        node.event(1_000, |it, db| it.chain.leave_early(now, db));
+        node.event(1_000, |it, db| it.chain.roll_back_future_blocks(now, db));
     }
 
     #[test]
@@ -278,7 +278,7 @@ mod tests {
         let early: Vec<Block> = rounds.flat_map(|it| node.round(it, &[0, 1, 2], &[])).collect();
         let seal = node.seal_of(&early[5].header.point());
         let now = node.builder.network.clock.start_of(Round(2), Slot(0));
-        node.event(1, |it, db| it.chain.leave_early(now, db));
+        node.event(1, |it, db| it.chain.roll_back_future_blocks(now, db));
         assert!(node.chain.is_rolling_back(), "there is more to take back than one event may");
         assert_eq!(node.certify(&seal), AddSealResult::Added);
         assert_eq!(node.chain.sealed().checkpoint, seal.certificate.checkpoint);

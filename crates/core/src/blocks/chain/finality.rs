@@ -33,8 +33,8 @@ use std::rc::Rc;
 use super::best::ForkPath;
 use super::conflicts::SealConflicts;
 use super::store::BlockStore;
-use super::{Chain, Change};
-use crate::contract::tables::{self, Overlay, Reader, StoredHeader, StoredSeal, Table};
+use super::{Chain, ChainChange};
+use crate::contract::tables::{self, DbView, Overlay, StoredHeader, StoredSeal, Table};
 use crate::rules::refusal::Refusal;
 use crate::rules::sealed::{Anchor, SealedState};
 use crate::types::checkpoint::Checkpoint;
@@ -113,7 +113,7 @@ impl Finality {
     }
 
     /// Whether the best chain's block of this height is not about to be rolled back.
-    pub(super) fn keeps(&self, height: Height) -> bool {
+    pub(super) fn keeps_height(&self, height: Height) -> bool {
         self.pending_rollback_to.is_none_or(|to| height <= to.height)
     }
 
@@ -125,7 +125,7 @@ impl Finality {
         point: &Point,
         why: Refusal,
         store: &BlockStore,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) {
         let newest_known = self.newest_seal_with_header;
         let mut at = newest_known.point();
@@ -176,7 +176,7 @@ impl Chain {
     /// Adds a certified seal. From now on the best chain has to go through its block. Seals come in
     /// the order of their indices, without gaps; `advance` does the rollback and the adoption that
     /// follow.
-    pub fn certified(&mut self, seal: &Checkpoint, db: &dyn Reader) {
+    pub fn certified(&mut self, seal: &Checkpoint, db: &dyn DbView) {
         if !self.seals.add_certified(seal) {
             return;
         }
@@ -194,7 +194,7 @@ impl Chain {
     /// Which headers sync has to fetch next: from the block of the first checkpoint, which is here,
     /// up to that of the second, which is not. The second is the next certified seal. `None` when
     /// no certified block is missing, or this version could not adopt it.
-    pub fn unproven(&self, db: &dyn Reader) -> Option<(Checkpoint, Checkpoint)> {
+    pub fn unproven(&self, db: &dyn DbView) -> Option<(Checkpoint, Checkpoint)> {
         if self.needs_update() {
             return None;
         }
@@ -203,7 +203,7 @@ impl Chain {
     }
 
     /// The newest certified seal whose block is here, and with it all headers below.
-    fn newest_seal_with_block(&self, db: &dyn Reader) -> Checkpoint {
+    fn newest_seal_with_block(&self, db: &dyn DbView) -> Checkpoint {
         let newest = self.finality.newest_seal_with_header;
         if self.knows(&newest.point(), db) {
             return newest;
@@ -213,13 +213,13 @@ impl Chain {
     }
 
     /// The certified seal after an index, if there is one.
-    pub fn seal_after(&self, index: u64, db: &dyn Reader) -> Option<Checkpoint> {
+    pub fn seal_after(&self, index: u64, db: &dyn DbView) -> Option<Checkpoint> {
         self.seals.certified_after(index, db)
     }
 
     /// Adds headers that sync has found to be proven: each is the parent of the next, and the last
     /// is a certified block or an ancestor of one. Nothing else of them is checked.
-    pub fn add_proven(&mut self, now: Monotonic, headers: Vec<SignedHeader>, db: &dyn Reader) {
+    pub fn add_proven(&mut self, now: Monotonic, headers: Vec<SignedHeader>, db: &dyn DbView) {
         self.finality.newest_seal_with_header = self.newest_seal_with_block(db);
 
         for header in headers {
@@ -258,7 +258,7 @@ impl Chain {
 
     /// Called for each new header while a certified seal is not adopted: the header may be the
     /// sealed block that we lack.
-    pub(super) fn enforce_if_sealed(&mut self, point: &Point, db: &dyn Reader) {
+    pub(super) fn enforce_if_sealed(&mut self, point: &Point, db: &dyn DbView) {
         if let Some(seal) = self.seals.at_height(point.height, db)
             && seal.block == point.hash
         {
@@ -267,7 +267,7 @@ impl Chain {
     }
 
     /// Replays at start the stored seals that are certified but not adopted.
-    pub(super) fn load_finality(&mut self, db: &dyn Reader) -> Result<(), &'static str> {
+    pub(super) fn load_finality(&mut self, db: &dyn DbView) -> Result<(), &'static str> {
         let adopted = *self.seals.adopted();
         let last = tables::last_seal(db)?.map_or(0, |stored| stored.checkpoint().index);
         for index in adopted.index + 1..=last {
@@ -279,7 +279,7 @@ impl Chain {
 
     /// Drops the blocks that conflict with a certified seal, and sets how far the best chain is
     /// rolled back.
-    fn enforce_seal(&mut self, seal: &Checkpoint, db: &dyn Reader) {
+    fn enforce_seal(&mut self, seal: &Checkpoint, db: &dyn DbView) {
         let path = self.path_to(&seal.point(), db);
         let is_followed = path.as_ref().is_some_and(|path| path.fork == seal.point());
         if is_followed {
@@ -317,7 +317,7 @@ impl Chain {
     }
 
     /// Drops the blocks in memory that conflict with a seal, and all their descendants.
-    fn drop_conflicting(&mut self, seal: &Checkpoint, path: Option<&ForkPath>, db: &dyn Reader) {
+    fn drop_conflicting(&mut self, seal: &Checkpoint, path: Option<&ForkPath>, db: &dyn DbView) {
         let conflicts = SealConflicts { chain: self, seal, path, db };
         let conflicting = self.store.tree.entries().filter(|entry| conflicts.contains(entry));
         let roots: Vec<BlockHash> = conflicting.map(|entry| entry.point.hash).collect();
@@ -335,7 +335,7 @@ impl Chain {
 
     /// Whether the best chain, which holds a sealed block, goes on from it with a block that may
     /// not follow the seal.
-    pub(super) fn has_forbidden_child(&self, seal: &Checkpoint, db: &dyn Reader) -> bool {
+    pub(super) fn has_forbidden_child(&self, seal: &Checkpoint, db: &dyn DbView) -> bool {
         let Some(child) = self.main_at(seal.height.next(), db) else { return false };
         let Some(signed) = self.store.header_at(&child, db) else { return false };
         self.seals.is_forbidden_child(seal, &signed.header)
@@ -394,7 +394,7 @@ impl Chain {
 
     /// Adopts the next seal. False when nothing more can be done in this event: the state takes
     /// more events to compute, cannot be computed, or is not the one that was signed.
-    pub(super) fn adopt_next_seal(&mut self, db: &mut Overlay, change: &mut Change) -> bool {
+    pub(super) fn adopt_next_seal(&mut self, db: &mut Overlay, change: &mut ChainChange) -> bool {
         let Some(seal) = self.seals.next_to_adopt().copied() else { return false };
         let Some(stored) = self.read_followed_seal(&seal, db) else {
             self.finality.has_adoption_failed = true;
@@ -424,7 +424,7 @@ impl Chain {
 
     /// Reads a certified seal, if the best chain agrees with it. It should, because it has gone
     /// back to the block of every certified seal.
-    fn read_followed_seal(&self, seal: &Checkpoint, db: &dyn Reader) -> Option<StoredSeal> {
+    fn read_followed_seal(&self, seal: &Checkpoint, db: &dyn DbView) -> Option<StoredSeal> {
         if !self.is_main(&seal.point(), db) || self.has_forbidden_child(seal, db) {
             return None;
         }
@@ -437,7 +437,7 @@ impl Chain {
         &mut self,
         seal: &Checkpoint,
         stored: &StoredSeal,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Option<SealedState> {
         let progress_before = self.state_progress();
         let Some(state) = self.compute_state_of(seal, stored, db) else {
@@ -460,7 +460,7 @@ impl Chain {
         &self,
         seal: &Checkpoint,
         stored: &StoredSeal,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Option<SealedState> {
         // A seal brings its registry if that is new. On a ledger network we take it as it is, and
         // elsewhere it must follow from the blocks.

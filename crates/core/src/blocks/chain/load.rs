@@ -23,7 +23,7 @@ use super::store::{BlockStore, previous_of};
 use super::surplus::FirstHeadersPerSlot;
 use super::{Chain, ChainTip, Entry};
 use crate::contract::pruned::Floor;
-use crate::contract::tables::{self, Reader, Table};
+use crate::contract::tables::{self, DbView, Table};
 use crate::finality::newest::NewestSeals;
 use crate::rules::plan::Plans;
 use crate::rules::sealed::Anchor;
@@ -41,7 +41,7 @@ impl Chain {
         network: Rc<Network>,
         plans: Rc<Plans>,
         verifier: Verifier,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Result<(Chain, Vec<BlockBody>), &'static str> {
         let anchor = Rc::new(Anchor::genesis(&network));
         let seals = NewestSeals::new(anchor.clone(), network.clone(), plans).load(db)?;
@@ -76,7 +76,7 @@ impl Chain {
     }
 
     /// Restores best chain and tree, and returns the bodies of the last two rounds.
-    fn load(&mut self, db: &dyn Reader) -> Result<Vec<BlockBody>, &'static str> {
+    fn load(&mut self, db: &dyn DbView) -> Result<Vec<BlockBody>, &'static str> {
         // Check this first: loading moves the tip to the sealed block, and a tip counts as main.
         if !self.is_main(&self.seals.adopted().point(), db) {
             return Err("the newest sealed block is not on the best chain");
@@ -99,7 +99,7 @@ impl Chain {
     /// first.
     fn load_best_chain(
         &mut self,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Result<Vec<(Point, BlockBody)>, &'static str> {
         let Some((key, value)) = db.last(Table::Main) else { return Ok(Vec::new()) };
         let height = key.try_into().map(u64::from_be_bytes).map_err(|_| "a key of table main")?;
@@ -120,7 +120,7 @@ impl Chain {
         &mut self,
         end: Height,
         last: Round,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Result<(), &'static str> {
         let checkpoint = self.sealed().checkpoint;
         if checkpoint.index > 0 {
@@ -167,7 +167,7 @@ impl Chain {
         &self,
         tip: Point,
         since: Round,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Result<Vec<(Point, BlockBody)>, &'static str> {
         let mut recent = Vec::new();
         let mut point = tip;
@@ -190,7 +190,7 @@ impl Chain {
     fn read_intact_block(
         &self,
         point: &Point,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Option<(Rc<SignedHeader>, BlockBody)> {
         let (signed, messages) = self.store.read_block(point, db)?;
         let body = BlockBody::from(messages);
@@ -200,7 +200,7 @@ impl Chain {
 
     /// Reads all stored headers from a height on into memory, those of forks, too. These may be too
     /// many: the caller trims.
-    pub(super) fn load_tree(&mut self, from: Height, db: &dyn Reader) {
+    pub(super) fn load_tree(&mut self, from: Height, db: &dyn DbView) {
         for (point, stored) in tables::headers(db, from) {
             if self.entry(&point.hash).is_some() {
                 continue;
@@ -228,7 +228,7 @@ impl Chain {
     /// (§9). One of the same weight must be at least as high. A heavier one may be far lower:
     /// blocks whose slots have not begun are taken back and kept (`early.rs`), and the chain grows
     /// on without them.
-    pub(super) fn lowest_rival_tip_height(&self, tip: &ChainTip, db: &dyn Reader) -> Height {
+    pub(super) fn lowest_rival_tip_height(&self, tip: &ChainTip, db: &dyn DbView) -> Height {
         let unsealed = self.sealed().checkpoint.height.next();
         let height = tip.point.height.max(unsealed);
         tables::headers(db, unsealed)

@@ -2,7 +2,7 @@
 //! node has seen of seals and votes (`finality.rs`, `proposed.rs`).
 
 use super::{Chain, ChainTip, HeaderVerdict};
-use crate::contract::tables::Reader;
+use crate::contract::tables::DbView;
 use crate::rules::refusal::Refusal;
 use crate::types::header::Header;
 use crate::types::point::Point;
@@ -13,7 +13,7 @@ pub(super) struct Placement<'a> {
     pub point: &'a Point,
     pub header: &'a Header,
     pub parent: &'a ChainTip,
-    pub db: &'a dyn Reader,
+    pub db: &'a dyn DbView,
 }
 
 impl Placement<'_> {
@@ -56,7 +56,7 @@ impl Placement<'_> {
         if !chain.is_main(parent, db) {
             return Some(HeaderVerdict::Orphan);
         }
-        if chain.finality.keeps(parent.height) { None } else { conflicting }
+        if chain.finality.keeps_height(parent.height) { None } else { conflicting }
     }
 
     /// Checks whether a valid header may stand on its parent now. `None` means no objection.

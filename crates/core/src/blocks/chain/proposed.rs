@@ -13,7 +13,7 @@
 use std::rc::Rc;
 
 use super::{Chain, Entry};
-use crate::contract::tables::{self, Reader};
+use crate::contract::tables::{self, DbView};
 use crate::types::clock::{Round, Slot, Timestamp};
 use crate::types::key::PublicKey;
 use crate::types::point::Point;
@@ -31,7 +31,7 @@ impl Chain {
 
     /// Whether a voter may sign two proposals for one view of the next seal without an offence.
     /// Each later block names a seal with the switch then, and cannot hold such evidence.
-    pub(crate) fn allows_double_proposals(&self, db: &dyn Reader) -> bool {
+    pub(crate) fn allows_double_proposals(&self, db: &dyn DbView) -> bool {
         let Some(block) = self.store.tip_at(&self.seals.adopted().point(), db) else {
             return false;
         };
@@ -45,7 +45,7 @@ impl Chain {
     }
 
     /// Whether this block is here, and is a proposer's.
-    pub(crate) fn is_proposers_block(&self, point: &Point, db: &dyn Reader) -> bool {
+    pub(crate) fn is_proposers_block(&self, point: &Point, db: &dyn DbView) -> bool {
         let Some(signed) = self.store.header_at(point, db) else { return false };
         if !signed.header.is_further() {
             return false;
@@ -56,7 +56,7 @@ impl Chain {
     /// The earliest time that a proposer's block on the final one can have, from `now` on. Our
     /// clock may be behind that of the last forger, or still be in the round that a seal has
     /// closed.
-    pub(crate) fn next_block_time(&self, now: Timestamp, db: &dyn Reader) -> Timestamp {
+    pub(crate) fn next_block_time(&self, now: Timestamp, db: &dyn DbView) -> Timestamp {
         let seal = self.seals.adopted();
         let next_round =
             (!seal.is_quick()).then(|| self.network.clock.start_of(seal.round.next(), Slot(0)));
@@ -66,7 +66,7 @@ impl Chain {
 
     /// The juror whose block is expected next, with its slot: our tip is the first block of a
     /// beat's forging slot, and a proposer's. The juror forges at once, and the voters wait for it.
-    pub(crate) fn awaited_juror(&self, db: &dyn Reader) -> Option<(PublicKey, (Round, Slot))> {
+    pub(crate) fn awaited_juror(&self, db: &dyn DbView) -> Option<(PublicKey, (Round, Slot))> {
         let (round, slot) = self.tip().at?;
         let is_awaited = self.network.clock.is_forging(slot)
             && self.beats(round).has(round)
@@ -82,7 +82,7 @@ impl Chain {
     }
 
     /// Whether this is a proposer's block that no certificate names yet.
-    pub(super) fn awaits_certificate(&self, entry: &Entry, db: &dyn Reader) -> bool {
+    pub(super) fn awaits_certificate(&self, entry: &Entry, db: &dyn DbView) -> bool {
         !entry.proven
             && entry.header.header.is_further()
             && self.seals.is_by_proposers(&entry.anchor)
@@ -90,7 +90,7 @@ impl Chain {
     }
 
     /// Lets a proposer's block enter fork choice, now that it has its certificate.
-    pub(super) fn admit_certified(&mut self, point: Point, db: &dyn Reader) {
+    pub(super) fn admit_certified(&mut self, point: Point, db: &dyn DbView) {
         if !self.is_proposers_block(&point, db) {
             return;
         }
@@ -101,7 +101,7 @@ impl Chain {
 
     /// Whether a child of the final block is valid. The messages of a block are otherwise checked
     /// only when it joins the best chain. `None` if something cannot be read.
-    pub(crate) fn is_valid_child_of_final(&self, point: &Point, db: &dyn Reader) -> Option<bool> {
+    pub(crate) fn is_valid_child_of_final(&self, point: &Point, db: &dyn DbView) -> Option<bool> {
         if self.is_main(point, db) {
             return Some(true);
         }

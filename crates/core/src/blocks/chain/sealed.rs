@@ -16,11 +16,11 @@ use std::rc::Rc;
 use super::best::ForkPath;
 use super::{Chain, ChainTip};
 use crate::blocks::history;
-use crate::contract::tables::Reader;
+use crate::contract::tables::DbView;
 use crate::rules::beats::BlockBeats;
 use crate::rules::heard::EarlierSeals;
 use crate::rules::plan::Plan;
-use crate::rules::sealed::{Anchor, Heard, SealedState};
+use crate::rules::sealed::{Anchor, SealedState, SeenMember};
 use crate::rules::sealed_state_builder::SealedStateBuilder;
 use crate::types::checkpoint::{Checkpoint, Registered, Voter};
 use crate::types::clock::{Round, Timestamp};
@@ -59,7 +59,7 @@ impl CachedStateBuilder {
         point: Point,
         header: &Header,
         messages: &[Tx],
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Option<()> {
         if !self.builder.is_in_round(header.round) {
             self.begin_round(chain, point, header, db)?;
@@ -77,7 +77,7 @@ impl CachedStateBuilder {
         chain: &Chain,
         point: Point,
         header: &Header,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Option<()> {
         let round = header.round;
         let parent = chain.store.parent_of(header, db)?.as_parent();
@@ -111,7 +111,7 @@ impl Chain {
     }
 
     /// The index of the oldest seal whose state is in use: the anchor of the sealed round.
-    pub(crate) fn oldest_state_index(&self, db: &dyn Reader) -> u64 {
+    pub(crate) fn oldest_state_index(&self, db: &dyn DbView) -> u64 {
         self.store
             .tip_at(&self.sealed().checkpoint.point(), db)
             .map_or(0, |block| block.anchor.index)
@@ -146,7 +146,7 @@ impl Chain {
     }
 
     /// The last block before a round on the best chain, or genesis.
-    pub fn last_before(&self, round: Round, db: &dyn Reader) -> Option<ChainTip> {
+    pub fn last_before(&self, round: Round, db: &dyn DbView) -> Option<ChainTip> {
         let mut tip = *self.tip();
         while tip.at.is_some_and(|(tip_round, _)| tip_round >= round) {
             tip = self.store.parent_tip(&tip, db)?;
@@ -159,7 +159,7 @@ impl Chain {
     /// The block need not be on the best chain: voters can be locked on one that the best chain has
     /// left. `None` when the block is not above the last seal or not here, and when one call does
     /// not get as far: then ask again.
-    pub fn state_at(&self, point: &Point, db: &dyn Reader) -> Option<SealedState> {
+    pub fn state_at(&self, point: &Point, db: &dyn DbView) -> Option<SealedState> {
         self.state_with(point, None, db)
     }
 
@@ -187,7 +187,7 @@ impl Chain {
         round: Round,
         seen_since: Round,
         settings: &[(Parameter, u32)],
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Option<Listed> {
         self.checkpoint_with_new_voters(
             self.last_before(round.next(), db)?.point,
@@ -202,9 +202,9 @@ impl Chain {
     pub(crate) fn checkpoint_with_new_voters(
         &self,
         point: Point,
-        stays: impl Fn(&Heard) -> bool,
+        stays: impl Fn(&SeenMember) -> bool,
         settings: &[(Parameter, u32)],
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Option<Listed> {
         // One call of `state_at` reads a limited number of blocks, and the next goes on from there.
         let Point { height, hash } = point;
@@ -243,7 +243,7 @@ impl Chain {
         &self,
         point: &Point,
         renewed: Option<&[Registered]>,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Option<SealedState> {
         if point.height <= self.sealed().checkpoint.height {
             return None;
@@ -282,7 +282,7 @@ impl Chain {
         cached: &CachedStateBuilder,
         point: &Point,
         path: &ForkPath,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> bool {
         let last = &cached.last_applied;
         if cached.builder.before().seal != self.sealed().seal || last.height > point.height {
@@ -297,7 +297,7 @@ impl Chain {
         &self,
         point: &Point,
         time: Option<Timestamp>,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Option<Checkpoint> {
         let last = self.seals.adopted();
         let header = self.store.header_at(point, db)?;
@@ -313,7 +313,7 @@ impl Chain {
     }
 
     /// The first block of the best chain that is not final.
-    pub(crate) fn first_unsealed(&self, db: &dyn Reader) -> Option<ChainTip> {
+    pub(crate) fn first_unsealed(&self, db: &dyn DbView) -> Option<ChainTip> {
         let point = self.main_at(self.seals.adopted().height.next(), db)?;
         self.store.tip_at(&point, db)
     }

@@ -10,7 +10,7 @@ use super::pins::PinnedBlocks;
 use super::tree::BlockTree;
 use super::{ChainTip, Entry};
 use crate::contract::pruned::Floor;
-use crate::contract::tables::{self, Overlay, Reader, StoredHeader, Table};
+use crate::contract::tables::{self, DbView, Overlay, StoredHeader, Table};
 use crate::finality::newest::NewestSeals;
 use crate::rules::chain::{FirstDivergentBlock, compare_forks};
 use crate::rules::refusal::Refusal;
@@ -59,7 +59,7 @@ impl BlockStore {
     }
 
     /// A block from memory or the database, as the tip of the chain that ends there.
-    pub(super) fn tip_at(&self, point: &Point, db: &dyn Reader) -> Option<ChainTip> {
+    pub(super) fn tip_at(&self, point: &Point, db: &dyn DbView) -> Option<ChainTip> {
         if *point == self.tree.genesis().point {
             return Some(*self.tree.genesis());
         }
@@ -76,23 +76,23 @@ impl BlockStore {
         Some(self.with_listed_seal(tip))
     }
 
-    pub(crate) fn header_at(&self, point: &Point, db: &dyn Reader) -> Option<Rc<SignedHeader>> {
+    pub(crate) fn header_at(&self, point: &Point, db: &dyn DbView) -> Option<Rc<SignedHeader>> {
         match self.tree.get(&point.hash) {
             Some(entry) => Some(entry.header.clone()),
             None => tables::header(db, point).map(|stored| Rc::new(stored.header)),
         }
     }
 
-    pub(crate) fn parent_point(&self, point: &Point, db: &dyn Reader) -> Option<Point> {
+    pub(crate) fn parent_point(&self, point: &Point, db: &dyn DbView) -> Option<Point> {
         previous_of(&self.header_at(point, db)?.header)
     }
 
     /// The parent of a header, if it is known here.
-    pub(super) fn parent_of(&self, header: &Header, db: &dyn Reader) -> Option<ChainTip> {
+    pub(super) fn parent_of(&self, header: &Header, db: &dyn DbView) -> Option<ChainTip> {
         self.tip_at(&previous_of(header)?, db)
     }
 
-    fn parent_is_full(&self, header: &Header, db: &dyn Reader) -> bool {
+    fn parent_is_full(&self, header: &Header, db: &dyn DbView) -> bool {
         let Some(point) = previous_of(header) else { return false };
         if point == self.tree.genesis().point {
             return true;
@@ -111,7 +111,7 @@ impl BlockStore {
         parent: &ChainTip,
         header: &Header,
         seals: &NewestSeals,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> bool {
         let mut block = *parent;
         while block.at.is_some_and(|(round, _)| round == header.round) {
@@ -128,7 +128,7 @@ impl BlockStore {
     }
 
     /// Whether chain `a` is better than chain `b` by the rules of fork choice (§9).
-    pub(crate) fn is_better(&self, a: &ChainTip, b: &ChainTip, db: &dyn Reader) -> bool {
+    pub(crate) fn is_better(&self, a: &ChainTip, b: &ChainTip, db: &dyn DbView) -> bool {
         if a.chain_weight() != b.chain_weight() {
             return a.chain_weight() > b.chain_weight();
         }
@@ -148,7 +148,7 @@ impl BlockStore {
         false
     }
 
-    pub(super) fn parent_tip(&self, tip: &ChainTip, db: &dyn Reader) -> Option<ChainTip> {
+    pub(super) fn parent_tip(&self, tip: &ChainTip, db: &dyn DbView) -> Option<ChainTip> {
         let header = self.header_at(&tip.point, db)?;
         self.parent_of(&header.header, db)
     }
@@ -157,12 +157,12 @@ impl BlockStore {
     pub(super) fn read_block(
         &self,
         point: &Point,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Option<(Rc<SignedHeader>, Vec<Tx>)> {
         Some((self.header_at(point, db)?, tables::body(db, point)?))
     }
 
-    pub(crate) fn timestamp_of(&self, point: &Point, db: &dyn Reader) -> Option<Timestamp> {
+    pub(crate) fn timestamp_of(&self, point: &Point, db: &dyn DbView) -> Option<Timestamp> {
         Some(self.header_at(point, db)?.header.timestamp)
     }
 
@@ -185,7 +185,7 @@ impl BlockStore {
         &self,
         header: &Header,
         from: Height,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> bool {
         let Some(parent) = previous_of(header) else { return false };
         if parent.height < from {
@@ -265,7 +265,7 @@ impl BlockStore {
 
     /// Finds the bodies that the last run left without a header, from the `sealed` height on. They
     /// are deleted, unless the same block comes again before that.
-    pub(super) fn find_orphan_bodies(&mut self, sealed: Height, db: &dyn Reader) {
+    pub(super) fn find_orphan_bodies(&mut self, sealed: Height, db: &dyn DbView) {
         let from = tables::height_key(sealed);
         let keys = tables::entries(db, Table::Bodies, from).map(|(key, _)| key);
         let orphans = keys.filter(|key| db.get(Table::Headers, key).is_none());

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use super::{Chain, ChainTip, Change, HeaderVerdict, INCOMPLETE_MAX};
+use super::{Chain, ChainChange, ChainTip, HeaderVerdict, INCOMPLETE_MAX};
 use crate::contract::event_context::SignatureBudget;
 use crate::contract::tables::{Overlay, Table, main_record, parse_point_key, point_key};
 use crate::finality::newest::NewestSeals;
@@ -62,7 +62,7 @@ impl Fixture {
     }
 
     /// One event: takes these blocks in, and calls `advance` once.
-    fn feed(&self, chain: &mut Chain, disk: &mut Disk, blocks: &[Block]) -> Change {
+    fn feed(&self, chain: &mut Chain, disk: &mut Disk, blocks: &[Block]) -> ChainChange {
         let before = disk.clone();
         let mut overlay = Overlay::new(&before);
         for block in blocks {

@@ -6,13 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::types::clock::Round;
 use crate::types::hash::TxId;
 use crate::types::key::PublicKey;
-use crate::types::message::reserve::Refused;
+use crate::types::message::reserve::RefusedAuthors;
 
 #[derive(Debug, Default)]
 pub(crate) struct WaitingRecords {
     senders: BTreeMap<PublicKey, SenderQueue>,
     /// The records of these writers stay here, but are offered to no block of ours.
-    pub refused: BTreeSet<Refused>,
+    pub refused: BTreeSet<RefusedAuthors>,
 }
 
 /// The waiting records of one sender, by their numbers.

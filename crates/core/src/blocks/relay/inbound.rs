@@ -32,7 +32,7 @@ use crate::contract::event_context::EventContext;
 use crate::p2p::peers::Peers;
 use crate::types::clock::Monotonic;
 use crate::types::hash::TxId;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::message::compact::{CompactMessage, Positions};
 use crate::types::tx::Tx;
 
@@ -152,7 +152,7 @@ impl TxFetcher {
         }
         let Some(request) = source.requests.pop_front() else { return false };
 
-        if let Some(peer) = peers.notes_mut(from) {
+        if let Some(peer) = peers.peer_mut_uncounted(from) {
             peer.unanswered = count_as_u32(source.requests.len());
         }
 
@@ -367,7 +367,7 @@ impl TxFetcher {
                 source.requests.push_back(TxRequest { names, late_at, is_late: false });
             }
 
-            if let Some(peer) = peers.notes_mut(peer) {
+            if let Some(peer) = peers.peer_mut_uncounted(peer) {
                 peer.unanswered = count_as_u32(source.requests.len());
             }
             self.wake_at(late_at);
@@ -467,9 +467,9 @@ fn send_request(ctx: &mut EventContext, peer: PeerId, names: &[TxName]) {
     match names.first().and_then(TxName::series) {
         Some(series) => {
             let want = CompactMessage::Want(series, Positions::new(positions));
-            ctx.out.send(peer, Message::Compact(want));
+            ctx.out.send(peer, PeerMessage::Compact(want));
         }
-        None => ctx.out.send(peer, Message::Want(ids)),
+        None => ctx.out.send(peer, PeerMessage::Want(ids)),
     }
 }
 

@@ -11,7 +11,7 @@ use crate::contract::event_context::EventContext;
 use crate::p2p::peers::{Peer, Peers};
 use crate::types::hash::TxId;
 use crate::types::message::compact::{CompactMessage, Positions};
-use crate::types::message::{IDS_MAX, Message};
+use crate::types::message::{IDS_MAX, PeerMessage};
 use crate::types::tx::Body;
 
 impl Relay {
@@ -84,7 +84,7 @@ impl Relay {
         let NumberedTxs { positions, others } = self.numbering.number(ids, mempool);
         for (series, positions) in positions {
             let have = CompactMessage::Have(series, Positions::new(positions));
-            ctx.out.broadcast(to.to_vec(), Message::Compact(have));
+            ctx.out.broadcast(to.to_vec(), PeerMessage::Compact(have));
         }
         self.announce_by_id(ctx, &others, to);
     }
@@ -112,7 +112,7 @@ impl Relay {
 
             for (lacking, group) in groups.into_iter().filter(|(lacking, _)| *lacking != 0) {
                 let lacked = batch.iter().enumerate().filter(|(bit, _)| lacking >> bit & 1 == 1);
-                ctx.out.broadcast(group, Message::Have(lacked.map(|(_, id)| *id).collect()));
+                ctx.out.broadcast(group, PeerMessage::Have(lacked.map(|(_, id)| *id).collect()));
             }
         }
     }

@@ -16,7 +16,7 @@ use crate::p2p::peers::Peers;
 use crate::rules::refusal::Refusal;
 use crate::types::clock::{Height, Monotonic, Round};
 use crate::types::hash::{BlockHash, Hash, TxId, hash};
-use crate::types::message::{IDS_MAX, Message};
+use crate::types::message::{IDS_MAX, PeerMessage};
 use crate::types::network::Network;
 use crate::types::point::Point;
 use crate::types::tx::Tx;
@@ -56,13 +56,13 @@ impl Fixture {
         &mut self,
         ms: u64,
         act: impl FnOnce(&mut Relay, &mut EventContext, &mut Mempool, &mut Peers),
-    ) -> Vec<(u64, Message)> {
+    ) -> Vec<(u64, PeerMessage)> {
         let mut ctx = fixture::event_context(&self.builder.network, START + ms, &self.disk);
         act(&mut self.relay, &mut ctx, &mut self.mempool, &mut self.peers);
         sent(&mut ctx).into_iter().map(|(peer, message)| (peer.0, message)).collect()
     }
 
-    fn have(&mut self, ms: u64, from: u64, ids: &[TxId]) -> Vec<(u64, Message)> {
+    fn have(&mut self, ms: u64, from: u64, ids: &[TxId]) -> Vec<(u64, PeerMessage)> {
         self.at(ms, |relay, ctx, mempool, peers| {
             relay.on_announced(ctx, PeerId(from), ids, mempool, peers)
         })
@@ -70,7 +70,7 @@ impl Fixture {
 
     /// A peer answers the oldest request with these messages. Returns what is asked next, or none
     /// if the answer was not accepted.
-    fn answer(&mut self, ms: u64, from: u64, ids: &[TxId]) -> Option<Vec<(u64, Message)>> {
+    fn answer(&mut self, ms: u64, from: u64, ids: &[TxId]) -> Option<Vec<(u64, PeerMessage)>> {
         let mut is_answer = false;
         let asked = self.at(ms, |relay, ctx, mempool, peers| {
             is_answer = relay.on_delivered(ctx, PeerId(from), ids, &[], peers);
@@ -80,15 +80,15 @@ impl Fixture {
         is_answer.then_some(asked)
     }
 
-    fn disconnect(&mut self, ms: u64, peer: u64) -> Vec<(u64, Message)> {
+    fn disconnect(&mut self, ms: u64, peer: u64) -> Vec<(u64, PeerMessage)> {
         self.at(ms, |relay, ctx, mempool, peers| {
-            peers.on_disconnected(ctx, PeerId(peer), crate::contract::event::Fault::None);
+            peers.on_disconnected(ctx, PeerId(peer), crate::contract::event::Blame::None);
             relay.on_disconnected(ctx.now.mono, PeerId(peer));
             relay.tick(ctx, mempool, peers);
         })
     }
 
-    fn tick(&mut self, ms: u64) -> Vec<(u64, Message)> {
+    fn tick(&mut self, ms: u64) -> Vec<(u64, PeerMessage)> {
         self.at(ms, |relay, ctx, mempool, peers| relay.tick(ctx, mempool, peers))
     }
 
@@ -113,8 +113,8 @@ fn id(number: u32) -> TxId {
     TxId(hash("id", &[&number.to_be_bytes()]))
 }
 
-fn want(peer: u64, ids: &[TxId]) -> (u64, Message) {
-    (peer, Message::Want(ids.to_vec()))
+fn want(peer: u64, ids: &[TxId]) -> (u64, PeerMessage) {
+    (peer, PeerMessage::Want(ids.to_vec()))
 }
 
 #[test]
@@ -169,7 +169,7 @@ fn peer_is_asked_for_more_as_it_answers() {
     }
     assert_eq!(asked.len(), OPEN_REQUESTS_PER_PEER_MAX, "it owes no more answers at once");
     let mut delivered = 0;
-    while let Some((2, Message::Want(ids))) = (!asked.is_empty()).then(|| asked.remove(0)) {
+    while let Some((2, PeerMessage::Want(ids))) = (!asked.is_empty()).then(|| asked.remove(0)) {
         assert!(ids.len() <= TX_IDS_PER_REQUEST_MAX);
         delivered += ids.len();
         asked.extend(test.answer(1, 2, &ids).expect("it was asked"));
@@ -274,10 +274,10 @@ fn announcements_are_sent_together_and_not_to_peers_that_have_the_message() {
     assert_eq!(test.tick(BATCH_MS - 1), []);
     let mut told = test.tick(BATCH_MS);
     told.sort_by_key(|(peer, _)| *peer);
-    let both = Message::Have(vec![one.id(), two.id()]);
+    let both = PeerMessage::Have(vec![one.id(), two.id()]);
     let expected = [
-        (2, Message::Have(vec![two.id()])),
-        (3, Message::Have(vec![one.id()])),
+        (2, PeerMessage::Have(vec![two.id()])),
+        (3, PeerMessage::Have(vec![one.id()])),
         (4, both.clone()),
         (5, both),
     ];
@@ -285,7 +285,7 @@ fn announcements_are_sent_together_and_not_to_peers_that_have_the_message() {
     let answered = test.at(30, |relay, ctx, mempool, _| {
         relay.serve_txs(ctx, PeerId(4), &[one.id(), id(7)], mempool);
     });
-    assert_eq!(answered, [(4, Message::Messages(vec![one.clone()]))], "what it holds of it");
+    assert_eq!(answered, [(4, PeerMessage::Messages(vec![one.clone()]))], "what it holds of it");
 }
 
 #[test]

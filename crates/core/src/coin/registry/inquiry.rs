@@ -29,7 +29,7 @@ use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Now};
 use crate::types::endpoint::is_public;
 use crate::types::key::PublicKey;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::message::inquiry::{InquiryMessage, LedgerReport, Question, Reply};
 use crate::types::network::{Network, Source};
 
@@ -291,7 +291,7 @@ impl Inquiry {
                 if is_paid {
                     let report = address.and_then(|address| ledger.report(&address, *question));
                     let reply = InquiryMessage::Reply(Box::new(Reply { seen_at, report }));
-                    ctx.out.broadcast(vec![from], Message::Inquiry(reply));
+                    ctx.out.broadcast(vec![from], PeerMessage::Inquiry(reply));
                 }
             }
             InquiryMessage::Reply(reply) => {
@@ -323,7 +323,7 @@ impl Inquiry {
         }
         let unanswered = last.map_or(0, |last| last.unanswered).saturating_add(1);
         self.asked.insert(peer, Asked { at, question, unanswered });
-        ctx.out.broadcast(vec![peer], Message::Inquiry(InquiryMessage::Ask(question)));
+        ctx.out.broadcast(vec![peer], PeerMessage::Inquiry(InquiryMessage::Ask(question)));
     }
 
     fn on_report(&mut self, now: Now, reader: PublicKey, report: LedgerReport) {

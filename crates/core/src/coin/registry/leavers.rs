@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use crate::contract::pruned::{self, Floor};
-use crate::contract::tables::{self, Reader, StoredSeal, Table};
+use crate::contract::tables::{self, DbView, StoredSeal, Table};
 use crate::rules::figures::{Figures, MemberFigures};
 use crate::rules::heard::EarlierSeals;
 use crate::rules::sealed::{Anchor, genesis_state};
@@ -75,7 +75,7 @@ struct Span {
 /// The members of the rounds from `from` to the seal of `to`. `before` holds the counters at the
 /// start. `None` if a seal or a block is missing.
 pub fn of_period(
-    db: &dyn Reader,
+    db: &dyn DbView,
     network: &Network,
     (from, to): (Round, Round),
     before: &Figures,
@@ -87,7 +87,7 @@ impl Departures {
     /// Like [`of_period`], but reads no span of seals that it remembers.
     pub fn read_period(
         &mut self,
-        db: &dyn Reader,
+        db: &dyn DbView,
         network: &Network,
         from: Round,
         to: Round,
@@ -159,7 +159,7 @@ impl Departures {
 
 /// Whether `sealed` is known to be the first round from `round` on that has a seal. If not, a
 /// reading between the two may be missing.
-pub fn is_sealed_with(db: &dyn Reader, round: Round, sealed: Round) -> bool {
+pub fn is_sealed_with(db: &dyn DbView, round: Round, sealed: Round) -> bool {
     if round == sealed {
         return true;
     }
@@ -169,7 +169,7 @@ pub fn is_sealed_with(db: &dyn Reader, round: Round, sealed: Round) -> bool {
 
 /// The first registry that a seal has put in place of the founders', or the first daily one if that
 /// seal is pruned. `None` while the founders' is in force.
-pub fn first_sealed_registry(db: &dyn Reader) -> Option<Vec<Registered>> {
+pub fn first_sealed_registry(db: &dyn DbView) -> Option<Vec<Registered>> {
     let last = last_seal_index(db)?;
     let has_registry = |index| Some(tables::seal(db, index)?.registry_at > 0);
     let floor = Floor::of(db).seal;
@@ -237,7 +237,7 @@ impl<T> Recent<T> {
 
 /// The stored seals, with genesis as number 0.
 struct StoredSeals<'a> {
-    db: &'a dyn Reader,
+    db: &'a dyn DbView,
     network: &'a Network,
     seals: Recent<StoredSeal>,
     readings: Recent<Figures>,
@@ -245,7 +245,7 @@ struct StoredSeals<'a> {
 }
 
 impl<'a> StoredSeals<'a> {
-    fn new(db: &'a dyn Reader, network: &'a Network) -> StoredSeals<'a> {
+    fn new(db: &'a dyn DbView, network: &'a Network) -> StoredSeals<'a> {
         StoredSeals {
             db,
             network,
@@ -513,14 +513,14 @@ fn counters_at_genesis(network: &Network) -> Figures {
     Figures { rounds: 0, members: members.collect() }
 }
 
-fn last_seal_index(db: &dyn Reader) -> Option<u64> {
+fn last_seal_index(db: &dyn DbView) -> Option<u64> {
     let (_, bytes) = db.last(Table::Seals)?;
     let checkpoint: Checkpoint = codec::decode_start(&bytes).ok()?;
     Some(checkpoint.index)
 }
 
 /// The index of the first round seal of this round or a later one. `None` if that may be pruned.
-fn seal_index_of(db: &dyn Reader, round: Round) -> Option<u64> {
+fn seal_index_of(db: &dyn DbView, round: Round) -> Option<u64> {
     let first = first_index(1, last_seal_index(db)?, |index| {
         Some(tables::first_checkpoint_from(db, index)?.round >= round)
     })?;
@@ -548,15 +548,15 @@ fn first_index(mut low: u64, mut high: u64, holds: impl Fn(u64) -> Option<bool>)
 }
 
 /// The last round seal up to an index. Quick seals change no figures.
-fn last_round_seal_up_to(db: &dyn Reader, index: u64) -> Option<Checkpoint> {
+fn last_round_seal_up_to(db: &dyn DbView, index: u64) -> Option<Checkpoint> {
     let own = tables::checkpoint(db, index).filter(|checkpoint| !checkpoint.is_quick());
     own.or_else(|| tables::checkpoint(db, tables::round_seal_up_to(db, index)))
 }
 
 /// Like [`of_period`], for a period whose seals are pruned. Only one reading per day is left, so a
 /// member that has left loses up to a day. `None` if some days are missing.
-pub fn of_pruned_period(
-    db: &dyn Reader,
+pub fn read_pruned_period(
+    db: &dyn DbView,
     network: &Network,
     (from, to): (Round, Round),
     before: &Figures,
@@ -634,7 +634,7 @@ fn by_address(registry: &[Registered]) -> BTreeMap<Address, Registered> {
 
 /// The rounds whose counters are compared, with the seal's index if it is still stored: one per day
 /// in the pruned part, and after that the seals around each change of the registry.
-fn sample_rounds(db: &dyn Reader, start: Round, to: Round) -> BTreeMap<Round, Option<u64>> {
+fn sample_rounds(db: &dyn DbView, start: Round, to: Round) -> BTreeMap<Round, Option<u64>> {
     let days = pruned::daily_figure_rounds(db, start).take_while(|round| *round <= to);
     let mut stops: BTreeMap<_, _> = days.map(|round| (round, None)).collect();
     let lowest = Floor::of(db).seal.max(seal_index_of(db, start).unwrap_or(1));

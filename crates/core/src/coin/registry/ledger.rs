@@ -35,7 +35,7 @@ use std::rc::Rc;
 use serde::{Deserialize, Serialize};
 
 use super::growth::Growth;
-use crate::contract::ledger_news::{LedgerFault, LedgerNews};
+use crate::contract::ledger_news::{LedgerError, LedgerNews};
 use crate::contract::status::{LedgerState, LedgerStatus, RegistryMismatch};
 use crate::rules::balances::Balances;
 use crate::rules::registration::IpRule;
@@ -109,7 +109,7 @@ pub struct LedgerFollower {
     /// from there on is applied.
     damaged_block: Option<(u64, String)>,
     /// Why the ledger cannot be read at present.
-    fault: Option<LedgerFault>,
+    fault: Option<LedgerError>,
     /// Whether we have caught up with the ledger since the start or the last rollback. Before that
     /// no round is answered.
     is_caught_up: bool,
@@ -378,14 +378,14 @@ impl LedgerFollower {
     }
 
     /// Why the ledger cannot be read at present.
-    pub fn fault(&self) -> Option<&LedgerFault> {
+    pub fn fault(&self) -> Option<&LedgerError> {
         self.fault.as_ref()
     }
 
     /// Whether the ledger has a fault that needs its operator. The PoW node locks the file for each
     /// block that it writes, and what we have read before still holds then.
     pub(crate) fn is_unreadable(&self) -> bool {
-        self.fault.as_ref().is_some_and(|fault| *fault != LedgerFault::Locked)
+        self.fault.as_ref().is_some_and(|fault| *fault != LedgerError::Locked)
     }
 
     /// The height of a block with an unreadable amount, and a description of the damage. Nothing is
@@ -423,7 +423,7 @@ impl LedgerFollower {
         let wrong = match (&self.fault, &self.damaged_block) {
             (Some(fault), _) => Some(fault.clone()),
             (None, Some((height, what))) => {
-                Some(LedgerFault::Damaged(format!("from block {height} on: {what}")))
+                Some(LedgerError::Damaged(format!("from block {height} on: {what}")))
             }
             (None, None) => None,
         };
@@ -438,7 +438,7 @@ impl LedgerFollower {
             known_round: known.map(|(round, _)| round),
             known_height: known.map(|(_, height)| height),
             code: wrong.as_ref().map(|wrong| wrong.code().to_owned()),
-            message: wrong.as_ref().map(LedgerFault::to_string),
+            message: wrong.as_ref().map(LedgerError::to_string),
             action: wrong.map(|wrong| wrong.action().to_owned()),
             proposed,
         })

@@ -13,7 +13,7 @@ use crate::p2p::peers::Peers;
 use crate::types::checkpoint::{Registered, registry_digest};
 use crate::types::clock::Round;
 use crate::types::hash::Hash;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::message::compact::{CompactMessage, RegistryChanges};
 use crate::types::message::reading::{
     READING_ROUNDS, REGISTRY_PART_ENTRIES, Reading, ReadingMessage,
@@ -43,7 +43,7 @@ pub(super) fn reading_rounds(present: Round) -> impl Iterator<Item = Round> {
 }
 
 pub(super) fn send(ctx: &mut EventContext, peers: Vec<PeerId>, message: ReadingMessage) {
-    ctx.out.broadcast(peers, Message::Reading(message));
+    ctx.out.broadcast(peers, PeerMessage::Reading(message));
 }
 
 impl OwnReadings {
@@ -139,7 +139,7 @@ impl OwnReadings {
         };
 
         let answer = CompactMessage::Changes { registry: digest, changes };
-        ctx.out.send(to, Message::Compact(answer));
+        ctx.out.send(to, PeerMessage::Compact(answer));
         peers.charge(ctx, to, CHANGES_COST_BYTES);
     }
 

@@ -12,11 +12,11 @@ use crate::consensus::votes::Agreement;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Note;
-use crate::contract::tables::{self, Reader, Table};
+use crate::contract::tables::{self, DbView, Table};
 use crate::types::checkpoint::Checkpoint;
 use crate::types::hash::Hash;
 use crate::types::key::{SecretKey, Verifier};
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::seal::{Proposal, Quorum, Step, Vote};
 use crate::types::sign::{SignRecord, SignState, VoteRecord};
 
@@ -61,7 +61,7 @@ impl OpenInstance {
         let is_proposal = record.step == Step::Propose;
         let needs_guard = !is_proposal || !inputs.chain.allows_double_proposals(&ctx.db);
         if needs_guard {
-            let must_wait = self.store_grounds(ctx, &record, quorum.as_ref());
+            let must_wait = self.store_vote_justification(ctx, &record, quorum.as_ref());
             if must_wait {
                 self.outgoing.put_back(UnsignedVote { record, prepared });
                 return;
@@ -116,7 +116,7 @@ impl OpenInstance {
             self.base_timeout_ms(),
             misses_voters && self.polling.is_none(),
         );
-        ctx.out.broadcast(peers, Message::Vote(vote));
+        ctx.out.broadcast(peers, PeerMessage::Vote(vote));
 
         if let Some(indexed) = IndexedVote::of(&vote, &self.electorate) {
             self.feed_input(ctx.now, Input::Vote(indexed), outcomes);
@@ -156,7 +156,7 @@ impl OpenInstance {
 
         let peers = connected_members(inputs, None);
         self.send_proposers_block(ctx, inputs, checkpoint.point(), peers.clone());
-        ctx.out.broadcast(peers, Message::Proposal(Box::new(proposal)));
+        ctx.out.broadcast(peers, PeerMessage::Proposal(Box::new(proposal)));
 
         if let Some(vote) = IndexedVote::of(&vote, &self.electorate) {
             self.feed_input(ctx.now, Input::Proposal { vote, prepared, verdict }, outcomes);
@@ -173,7 +173,7 @@ impl OpenInstance {
     ///
     /// When we do not have the quorum, since it was lost with an old database, the lock binds us
     /// all the same, and others may still hold the quorum.
-    fn store_grounds(
+    fn store_vote_justification(
         &self,
         ctx: &mut EventContext,
         record: &VoteRecord,
@@ -249,7 +249,7 @@ impl OpenInstance {
         }
         let others = self.members_out_of_reach(inputs, Some((from, vote.voter)));
         let drawn = self.gossip.pick_recipients(others);
-        ctx.out.broadcast(drawn, Message::Vote(vote));
+        ctx.out.broadcast(drawn, PeerMessage::Vote(vote));
     }
 }
 

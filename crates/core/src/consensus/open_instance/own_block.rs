@@ -14,7 +14,7 @@ use crate::consensus::proposal_check::proposers_block_checkpoint;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::types::checkpoint::Checkpoint;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::point::Point;
 
 impl OpenInstance {
@@ -81,7 +81,8 @@ impl OpenInstance {
         let header = inputs.chain.store().header_at(&point, &ctx.db);
         let body = ctx.db.body(&point);
         if let (Some(header), Some(body)) = (header, body) {
-            let message = Message::NewBlock { header: (*header).clone(), ids: body.ids().to_vec() };
+            let message =
+                PeerMessage::NewBlock { header: (*header).clone(), ids: body.ids().to_vec() };
             ctx.out.broadcast(peers, message);
         }
     }

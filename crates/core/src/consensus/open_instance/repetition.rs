@@ -9,7 +9,7 @@ use super::{OpenInstance, VoterInputs};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::types::clock::Monotonic;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::message::relay::FULL_MESH_MEMBERS_MAX;
 
 impl OpenInstance {
@@ -32,13 +32,13 @@ impl OpenInstance {
         let (proposal, votes) = self.outgoing.sent();
         if let Some(proposal) = proposal {
             let to = if proposal.prepared.is_some() { &chosen } else { &peers };
-            ctx.out.broadcast(to.clone(), Message::Proposal(Box::new(proposal.clone())));
+            ctx.out.broadcast(to.clone(), PeerMessage::Proposal(Box::new(proposal.clone())));
         }
         for vote in votes {
-            ctx.out.broadcast(peers.clone(), Message::Vote(*vote));
+            ctx.out.broadcast(peers.clone(), PeerMessage::Vote(*vote));
         }
         if let Some(quorum) = &self.highest_prepare_quorum {
-            ctx.out.broadcast(chosen, Message::Prepared(Box::new(quorum.clone())));
+            ctx.out.broadcast(chosen, PeerMessage::Prepared(Box::new(quorum.clone())));
         }
     }
 

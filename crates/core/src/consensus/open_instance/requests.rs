@@ -14,7 +14,7 @@ use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::types::clock::Monotonic;
 use crate::types::key::PublicKey;
-use crate::types::message::{Message, VOTES_MAX};
+use crate::types::message::{PeerMessage, VOTES_MAX};
 use crate::types::seal::{Step, Vote};
 
 /// What a peer has been sent over its present connection.
@@ -122,7 +122,7 @@ impl OpenInstance {
             votes.bitmap(view, Step::Prepare)
         };
         let commits = votes.bitmap(view, Step::Commit);
-        ctx.out.send(peer, Message::WantVotes { index: self.index, view, prepares, commits });
+        ctx.out.send(peer, PeerMessage::WantVotes { index: self.index, view, prepares, commits });
     }
 
     /// As many of the votes that a peer lacks as fit into one answer. Those of its view come first.
@@ -154,7 +154,7 @@ impl OpenInstance {
                 && request.key.is_some_and(|key| self.has_prepared(key, &proposal.vote));
             if !peer_has_proposal && served.proposal_view != Some(view) {
                 served.proposal_view = Some(view);
-                ctx.out.send(to, Message::Proposal(Box::new(proposal.clone())));
+                ctx.out.send(to, PeerMessage::Proposal(Box::new(proposal.clone())));
             }
         }
 
@@ -163,7 +163,7 @@ impl OpenInstance {
             && served.quorum_view != Some(quorum.view)
         {
             served.quorum_view = Some(quorum.view);
-            ctx.out.send(to, Message::Prepared(Box::new(quorum.clone())));
+            ctx.out.send(to, PeerMessage::Prepared(Box::new(quorum.clone())));
         }
 
         if !self.has_few_voters() {

@@ -13,7 +13,7 @@ mod tests;
 use super::{ProposalCheck, ProposalCheckInputs, SealCandidate, VerdictCacheKey};
 use crate::blocks::chain::Chain;
 use crate::consensus::proposals::Verdict;
-use crate::contract::tables::{self, Reader};
+use crate::contract::tables::{self, DbView};
 use crate::rules::pace::FIRST_SINGLE_BLOCK_VIEW;
 use crate::rules::validity::CLOCK_SKEW_MS_MAX;
 use crate::rules::written::record_number;
@@ -104,7 +104,7 @@ impl ProposalCheck {
     }
 
     /// Whether a block is a valid child of the final one, and has no record that we refuse.
-    fn is_valid_step(&mut self, child: Point, chain: &Chain, db: &dyn Reader) -> bool {
+    fn is_valid_step(&mut self, child: Point, chain: &Chain, db: &dyn DbView) -> bool {
         if child.height != chain.seals().adopted().height.next() || chain.is_declined(&child) {
             return false;
         }
@@ -159,7 +159,7 @@ pub(in crate::consensus) fn proposers_block_checkpoint(
     view: u32,
     now: Now,
     chain: &Chain,
-    db: &dyn Reader,
+    db: &dyn DbView,
 ) -> Option<Checkpoint> {
     let fresh = fresh_time(point, now, chain, db);
     let time = if view < FIRST_SINGLE_BLOCK_VIEW { fresh } else { None };
@@ -168,7 +168,7 @@ pub(in crate::consensus) fn proposers_block_checkpoint(
 
 /// The time of a block, unless that is more than half a slot from now: the voters might refuse to
 /// vouch for it then.
-fn fresh_time(point: &Point, now: Now, chain: &Chain, db: &dyn Reader) -> Option<Timestamp> {
+fn fresh_time(point: &Point, now: Now, chain: &Chain, db: &dyn DbView) -> Option<Timestamp> {
     let forged = chain.store().timestamp_of(point, db)?;
     is_within(chain.network().clock.slot_ms / 2, forged, now).then_some(forged)
 }
@@ -179,7 +179,7 @@ fn is_within(ms: u64, time: Timestamp, now: Now) -> bool {
 
 /// The highest block that a quick seal can cover, if a record in the covered blocks or a
 /// waiting record needs the seal. A juror forges again in its slot only on a final block.
-fn quick_seal_candidate(chain: &Chain, record_waits: bool, db: &dyn Reader) -> Option<Point> {
+fn quick_seal_candidate(chain: &Chain, record_waits: bool, db: &dyn DbView) -> Option<Point> {
     let (round, _) = chain.first_unsealed(db)?.at?;
     let last = chain.last_before(round.next(), db)?.point;
     if record_waits {
@@ -192,7 +192,7 @@ fn quick_seal_candidate(chain: &Chain, record_waits: bool, db: &dyn Reader) -> O
 }
 
 /// Whether the block of our best chain at this height has a record.
-fn has_record(height: Height, chain: &Chain, db: &dyn Reader) -> bool {
+fn has_record(height: Height, chain: &Chain, db: &dyn DbView) -> bool {
     let Some(point) = chain.main_at(height, db) else { return false };
     let Some(body) = tables::body(db, &point) else { return false };
     body.iter().any(|message| record_number(message).is_some())

@@ -9,7 +9,7 @@ use crate::blocks::chain::Chain;
 use crate::coin::registry::ledger::LedgerFollower;
 use crate::coin::registry::readers::{Readers, RegistrySources};
 use crate::consensus::{Consensus, ConsensusOutcome, HeldVotes, VoteRequest, VoterInputs};
-use crate::contract::event::{Fault, Output, PeerId};
+use crate::contract::event::{Blame, Output, PeerId};
 use crate::contract::event_context::{EventContext, SignatureBudget};
 use crate::contract::limits::Limits;
 use crate::contract::tables::Overlay;
@@ -20,7 +20,7 @@ use crate::types::clock::Round;
 use crate::types::endpoint::Endpoint;
 use crate::types::hash::{Hash, hash};
 use crate::types::key::{SecretKey, Verifier};
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::message::compact::CompactMessage;
 use crate::types::message::relay::RelayMessage;
 use crate::types::network::Network;
@@ -54,7 +54,7 @@ struct Voter {
 }
 
 /// A message on its way, and its sender.
-type Delivery = (usize, Rc<Message>);
+type Delivery = (usize, Rc<PeerMessage>);
 
 pub(super) struct Cluster<'a> {
     coin: &'a Coin,
@@ -192,7 +192,7 @@ impl Cluster<'_> {
             let mut ctx = self.coin.context(self.now, &voter.disk);
             let ended = voter.peers.ready().map(|it| it.id).filter(|id| cut(at) || cut(index(*id)));
             for id in Vec::from_iter(ended) {
-                voter.peers.on_disconnected(&mut ctx, id, Fault::None);
+                voter.peers.on_disconnected(&mut ctx, id, Blame::None);
                 voter.consensus.on_disconnected(id);
             }
         }
@@ -209,7 +209,7 @@ impl Cluster<'_> {
 
     /// Hands a vote to a voter, over no link.
     pub(super) fn deliver(&mut self, at: usize, vote: Vote) {
-        self.enqueue(self.now, at, Some((at, Rc::new(Message::Vote(vote)))));
+        self.enqueue(self.now, at, Some((at, Rc::new(PeerMessage::Vote(vote)))));
     }
 
     /// A paused voter does nothing, and loses what is sent to it.
@@ -230,7 +230,7 @@ impl Cluster<'_> {
     pub(super) fn step(
         &mut self,
         until: u64,
-        mut arrives: impl FnMut(usize, &Message) -> bool,
+        mut arrives: impl FnMut(usize, &PeerMessage) -> bool,
     ) -> Option<usize> {
         loop {
             let next = self.queue.first_entry().filter(|it| it.key().0 <= until)?;
@@ -293,20 +293,25 @@ impl Cluster<'_> {
     fn carry_out(&mut self, at: usize, outputs: Vec<Output>) {
         for output in outputs {
             if let Output::Send { peers, message } = output {
-                let Message::Compact(CompactMessage::Votes(packed)) = &*message else {
+                let PeerMessage::Compact(CompactMessage::Votes(packed)) = &*message else {
                     self.send(at, &peers, message.to_frame().len(), &message);
                     continue;
                 };
                 let voters = self.coin.certificates.electorate();
                 let votes = packed.unpack(|it| Some(voters.voter(it)?.public_key));
-                self.send(at, &peers, message.to_frame().len(), &Rc::new(Message::Votes(votes)));
+                self.send(
+                    at,
+                    &peers,
+                    message.to_frame().len(),
+                    &Rc::new(PeerMessage::Votes(votes)),
+                );
             } else if let Output::Persist(batch) = output {
                 self.voters[at].disk.write(batch);
             }
         }
     }
 
-    fn send(&mut self, from: usize, peers: &[PeerId], bytes: usize, message: &Rc<Message>) {
+    fn send(&mut self, from: usize, peers: &[PeerId], bytes: usize, message: &Rc<PeerMessage>) {
         for to in peers.iter().copied().map(index) {
             // Each link has a latency of its own, so it keeps the order of its frames.
             let latency_ms = 10 + (31 * from + 17 * to) as u64 % 90;
@@ -333,18 +338,18 @@ fn receive(
     consensus: &mut Consensus,
     peers: &mut Peers,
     ctx: &mut EventContext,
-    (from, message): (PeerId, &Message),
+    (from, message): (PeerId, &PeerMessage),
 ) {
-    if let Message::WantVotes { index, view, prepares, commits } = message {
-        let peer = peers.notes_mut(from).unwrap();
+    if let PeerMessage::WantVotes { index, view, prepares, commits } = message {
+        let peer = peers.peer_mut_uncounted(from).unwrap();
         peer.asked_for_votes_on_seal = Some(*index);
 
         let held = HeldVotes { view: *view, prepares, commits };
         let request = VoteRequest { from, key: peer.key, index: *index, held, takes_packed: true };
         consensus.serve_votes(ctx, &request, coin.certificates.last());
-    } else if let Message::Proposal(proposal) = message {
+    } else if let PeerMessage::Proposal(proposal) = message {
         consensus.handle_proposal(ctx.now.mono, from, proposal);
-    } else if let Message::Prepared(quorum) = message {
+    } else if let PeerMessage::Prepared(quorum) = message {
         consensus.handle_prepare_quorum(from, quorum);
     } else {
         message.votes().iter().for_each(|it| consensus.handle_vote(ctx.now.mono, from, it));

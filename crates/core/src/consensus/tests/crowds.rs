@@ -4,7 +4,7 @@
 use super::cluster::{Cluster, Coin, ROUND_MS};
 use crate::consensus::VOTERS_FOR_BATCHES_MIN;
 use crate::types::checkpoint::REGISTRY_MAX;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::rng::Rng;
 use crate::types::seal::Step;
 
@@ -47,7 +47,7 @@ impl Crowd {
     /// The boards are slow, and stop before they do.
     fn fail_until(&self, cluster: &mut Cluster, view: u32, ports_ahead: usize) {
         let has_voted = |cluster: &Cluster, at| cluster.position(at) > Some((view, Step::Propose));
-        let is_proposal = |message: &Message| matches!(message, Message::Proposal(_));
+        let is_proposal = |message: &PeerMessage| matches!(message, PeerMessage::Proposal(_));
 
         while let Some(voter) = cluster.step(2 * ROUND_MS, |_, message| !is_proposal(message)) {
             if voter >= self.open_ports {
@@ -144,9 +144,9 @@ fn lasting_standstill_brings_no_vote_twice() {
     assert!(!cluster.run_until_decided(cluster.now + ROUND_MS));
 
     let (end, mut requests) = (cluster.now + ROUND_MS, 0);
-    let mut is_no_answer = |_, message: &Message| {
-        requests += usize::from(matches!(message, Message::WantVotes { .. }));
-        assert!(!matches!(message, Message::Votes(_)), "{message:?}");
+    let mut is_no_answer = |_, message: &PeerMessage| {
+        requests += usize::from(matches!(message, PeerMessage::WantVotes { .. }));
+        assert!(!matches!(message, PeerMessage::Votes(_)), "{message:?}");
         true
     };
     while cluster.step(end, &mut is_no_answer).is_some() {}

@@ -2,7 +2,7 @@
 //! others and some have restarted (`docs/protocol.md` §10).
 
 use super::cluster::{Cluster, Coin, Position, ROUND_MS};
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::rng::Rng;
 use crate::types::seal::{Step, Vote};
 
@@ -44,15 +44,15 @@ fn is_reachable(coin: &Coin, positions: &[Position]) -> bool {
 }
 
 /// The latest position of the votes in a message.
-fn position_in(message: &Message) -> Option<Position> {
-    let Message::Prepared(quorum) = message else {
+fn position_in(message: &PeerMessage) -> Option<Position> {
+    let PeerMessage::Prepared(quorum) = message else {
         return message.votes().iter().map(|vote| (vote.view, vote.step)).max();
     };
     Some((quorum.view, Step::Prepare))
 }
 
-fn is_proposal_before(message: &Message, view: u32) -> bool {
-    matches!(message, Message::Proposal(it) if it.vote.view < view)
+fn is_proposal_before(message: &PeerMessage, view: u32) -> bool {
+    matches!(message, PeerMessage::Proposal(it) if it.vote.view < view)
 }
 
 impl Stall {
@@ -64,11 +64,11 @@ impl Stall {
         }
 
         let (mut last_heard, last_view) = (Vec::new(), self.positions.iter().max().unwrap().0);
-        let mut arrives = |to: usize, message: &Message| {
+        let mut arrives = |to: usize, message: &PeerMessage| {
             let own = self.positions[to];
             let is_heard =
                 |vote: &Vote| self.positions[coin.voter_of(vote)].0 > own.0 || own.0 == last_view;
-            if let Message::Vote(vote) = message {
+            if let PeerMessage::Vote(vote) = message {
                 last_heard.extend(
                     ((vote.view, vote.step) == own && is_heard(vote)).then_some((to, *vote)),
                 );

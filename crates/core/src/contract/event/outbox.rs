@@ -8,7 +8,7 @@ use crate::contract::tables::Batch;
 use crate::types::endpoint::Endpoint;
 use crate::types::host_port::HostName;
 use crate::types::key::PublicKey;
-use crate::types::message::{ByeReason, Message};
+use crate::types::message::{ByeReason, PeerMessage};
 use crate::types::sign::SignRecord;
 
 /// Collects the outputs that the parts of the node produce during one event.
@@ -21,11 +21,11 @@ pub struct Outbox {
 
 impl Outbox {
     /// Sends to one peer.
-    pub fn send(&mut self, peer: PeerId, message: Message) {
+    pub fn send(&mut self, peer: PeerId, message: PeerMessage) {
         self.broadcast(vec![peer], message);
     }
 
-    pub(crate) fn broadcast(&mut self, peers: Vec<PeerId>, message: Message) {
+    pub(crate) fn broadcast(&mut self, peers: Vec<PeerId>, message: PeerMessage) {
         if !peers.is_empty() {
             self.push(Output::Send { peers, message: Rc::new(message) });
         }
@@ -41,7 +41,7 @@ impl Outbox {
     pub fn close(&mut self, peer: PeerId, reason: ByeReason) {
         // A release that we refuse cannot read that reason, and would ban us for it.
         let told = if reason == ByeReason::Outdated { ByeReason::Protocol } else { reason };
-        self.send(peer, Message::Bye(told));
+        self.send(peer, PeerMessage::Bye(told));
         self.push(Output::Close { peer, reason });
     }
 

@@ -29,20 +29,20 @@ pub enum Request {
     /// Cast this node's vote for a decision, or withdraw it.
     Vote { decision: Decision, is_for: bool },
     /// Have a text written into the chain, as a record of this node.
-    Write(Box<WriteOrder>),
+    Write(Box<WriteRequest>),
     /// Return the alerts that the client should send to the owners of absent members.
     Watch(Box<WatchCall>),
     /// Record which kinds of alerts the client can send. The answer is an empty `Watched`.
     Sending(Box<SendingReport>),
     /// Remember or revoke an invitation, or decline a request to join. The answer is `Acknowledged`.
-    Invitation(Box<InvitationOrder>),
+    Invitation(Box<InvitationRequest>),
     /// Forge one block above the last seal, even without peers. A checkpoint needs such a block,
     /// and the last member of a network has no peer. The answer is `Acknowledged`.
     ForgeAlone,
     /// Vote for upgrading the network to rules 2, or withdraw that vote. The answer is `Acknowledged`.
     Upgrade { is_for: bool },
     /// Have several texts written, all or none, with one flush. The answer is `WrittenAll`.
-    WriteAll(Vec<WriteOrder>),
+    WriteAll(Vec<WriteRequest>),
     /// Send a heartbeat even between beats, so that blocks follow. The answer is `Acknowledged`.
     Heartbeat,
     /// Find out from the voters up to which height blocks may be final anywhere. The answer comes
@@ -58,7 +58,7 @@ pub enum Request {
 
 /// What an operator does about invitations.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum InvitationOrder {
+pub enum InvitationRequest {
     /// Store an invitation that we have made, so that it can be revoked without its text.
     Remember(OpenInvitation),
     /// Revoke these invitations of ours, and end the requests to join that were made with them.
@@ -69,7 +69,7 @@ pub enum InvitationOrder {
 
 /// A client's request to write one record into the chain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WriteOrder {
+pub struct WriteRequest {
     pub topic: String,
     pub content: String,
     /// The number that the record is to have, if the client cares. When that one is taken, nothing

@@ -23,7 +23,7 @@ use crate::blocks::relay::OPEN_REQUESTS_PER_PEER_MAX;
 use crate::contract::event::PeerId;
 use crate::p2p::peers::Peer;
 use crate::types::clock::Monotonic;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 
 /// The most memory that the waiting frames of all groups take.
 pub const WAITING_FRAMES_BYTES: usize = COST_BUDGETS_PER_SECOND.len() * GROUP_FRAME_BYTES_MAX;
@@ -54,7 +54,7 @@ pub(crate) enum Group {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Work {
     /// A request that the peer repeats if it gets no answer.
-    Request(Box<Message>),
+    Request(Box<PeerMessage>),
     /// Any other frame. It waits encoded, so that we know how much memory it takes.
     Frame(Box<[u8]>),
 }
@@ -103,12 +103,12 @@ impl Group {
 }
 
 impl Work {
-    fn request(&self) -> Option<&Message> {
+    fn request(&self) -> Option<&PeerMessage> {
         if let Work::Request(request) = self { Some(request) } else { None }
     }
 
     /// Whether this is a request of the same kind as another.
-    fn is_like(&self, other: &Message) -> bool {
+    fn is_like(&self, other: &PeerMessage) -> bool {
         self.request().is_some_and(|request| request.kind() == other.kind())
     }
 
@@ -128,9 +128,10 @@ impl Default for WorkQueue {
 
 impl WorkQueue {
     /// Queues a request. If the peer has too many of that kind, its oldest is dropped.
-    pub(crate) fn add_request(&mut self, peer: &Peer, request: Message) {
+    pub(crate) fn add_request(&mut self, peer: &Peer, request: PeerMessage) {
         let waiting = &mut self.enter_with_work(peer).waiting;
-        let most = if matches!(request, Message::Want(_)) { OPEN_REQUESTS_PER_PEER_MAX } else { 1 };
+        let most =
+            if matches!(request, PeerMessage::Want(_)) { OPEN_REQUESTS_PER_PEER_MAX } else { 1 };
         if waiting.iter().filter(|work| work.is_like(&request)).count() >= most
             && let Some(oldest) = waiting.iter().position(|work| work.is_like(&request))
         {
@@ -172,7 +173,7 @@ impl WorkQueue {
         let Some(queue) = self.groups.iter().find_map(|group| group.peers.get(&peer)) else {
             return false;
         };
-        queue.waiting.iter().any(|work| matches!(work.request(), Some(Message::Want(_))))
+        queue.waiting.iter().any(|work| matches!(work.request(), Some(PeerMessage::Want(_))))
     }
 
     /// Takes work whose turn has come, if it is of the wanted sort. `charge` must follow.

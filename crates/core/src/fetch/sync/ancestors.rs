@@ -36,7 +36,7 @@ use crate::p2p::peers::Peers;
 use crate::types::clock::Monotonic;
 use crate::types::header::SignedHeader;
 use crate::types::key::PublicKey;
-use crate::types::message::{ANCESTORS_MAX, ByeReason, Message};
+use crate::types::message::{ANCESTORS_MAX, ByeReason, PeerMessage};
 use crate::types::point::Point;
 
 /// How far we are with fetching the headers up to one prepared block.
@@ -138,7 +138,7 @@ impl Sync {
         self.due = self.due.min(search.ask_at);
         ctx.out.send(
             peer,
-            Message::WantAncestors { request: number, of: search.missing_blocks[lowest] },
+            PeerMessage::WantAncestors { request: number, of: search.missing_blocks[lowest] },
         );
     }
 

@@ -41,7 +41,7 @@ use crate::rules::refusal::Refusal;
 use crate::types::clock::Monotonic;
 use crate::types::codec;
 use crate::types::hash::BlockHash;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::point::Point;
 use crate::types::tx::Tx;
 
@@ -111,7 +111,7 @@ impl Sync {
     ) {
         debug_assert!(!self.bodies.contains_key(&peer), "one request for bodies per peer");
         let number = self.next_request_number();
-        ctx.out.send(peer, Message::WantBodies { request: number, points: points.clone() });
+        ctx.out.send(peer, PeerMessage::WantBodies { request: number, points: points.clone() });
         self.bodies.insert(peer, BodyRequest { sent: ctx.now.mono, number, points, purpose });
     }
 

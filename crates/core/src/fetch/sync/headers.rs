@@ -29,7 +29,7 @@ use crate::contract::event_context::{EventContext, SignatureConsumer};
 use crate::p2p::peers::Peers;
 use crate::types::clock::{Monotonic, Now};
 use crate::types::header::SignedHeader;
-use crate::types::message::{ByeReason, HEADERS_MAX, Message, Tip};
+use crate::types::message::{ByeReason, HEADERS_MAX, PeerMessage, Tip};
 use crate::types::point::Point;
 
 /// The exchange in which we fetch the headers of one peer's chain.
@@ -163,7 +163,7 @@ impl Sync {
         let locator = inputs.chain.locator(&ctx.db);
         let number = self.next_request_number();
         self.asked_tips.insert(peer, (promised.point.hash, ctx.now.mono));
-        ctx.out.send(peer, Message::Find { request: number, locator: locator.clone() });
+        ctx.out.send(peer, PeerMessage::Find { request: number, locator: locator.clone() });
         let stage = HeaderRequestStage::Find(locator);
         self.headers = Some(HeaderRequest::new(peer, number, ctx.now.mono, stage, promised));
     }
@@ -174,7 +174,7 @@ impl Sync {
             request.number = number;
             request.sent = ctx.now.mono;
             request.stage = HeaderRequestStage::Above(above);
-            ctx.out.send(request.peer, Message::WantHeaders { request: number, above });
+            ctx.out.send(request.peer, PeerMessage::WantHeaders { request: number, above });
         }
     }
 

@@ -26,7 +26,7 @@ use crate::contract::pruned;
 use crate::p2p::peers::Peers;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::header::SignedHeader;
-use crate::types::message::{ByeReason, HEADERS_MAX, Message, Tip};
+use crate::types::message::{ByeReason, HEADERS_MAX, PeerMessage, Tip};
 use crate::types::point::Point;
 
 /// Batches in one segment. Together they are two million headers, those of twelve years without a
@@ -75,7 +75,7 @@ impl Sync {
         let Some(promised) = peers.get(peer).and_then(|peer| peer.tip) else { return };
 
         let number = self.next_request_number();
-        ctx.out.send(peer, Message::WantHeaders { request: number, above });
+        ctx.out.send(peer, PeerMessage::WantHeaders { request: number, above });
         let stage = HeaderRequestStage::Above(above);
         let request = HeaderRequest::new(peer, number, ctx.now.mono, stage, promised);
         self.headers = Some(HeaderRequest { unproven_batch_ends: Some(Vec::new()), ..request });

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use super::{Sync, SyncInputs, WINDOW_MAX};
 use crate::blocks::chain::Chain;
 use crate::blocks::relay::Relay;
-use crate::contract::event::{Fault, PeerId};
+use crate::contract::event::{Blame, PeerId};
 use crate::contract::event_context::EventContext;
 use crate::contract::limits::Limits;
 use crate::fixture::{self, ChainBuilder, Disk, NO_MEMBER_TESTS};
@@ -19,7 +19,7 @@ use crate::rules::refusal::Refusal;
 use crate::types::block::{Block, genesis};
 use crate::types::clock::{Height, Monotonic, Round, Slot};
 use crate::types::hash::{BlockHash, Hash};
-use crate::types::message::{ByeReason, HEADERS_MAX, Message, Tip};
+use crate::types::message::{ByeReason, HEADERS_MAX, PeerMessage, Tip};
 use crate::types::network::Network;
 use crate::types::point::{Point, SealRef};
 
@@ -65,7 +65,7 @@ struct Fixture {
     asked_of: BTreeSet<PeerId>,
     /// How often we began to fetch a peer's chain.
     attempts: usize,
-    under_way: Vec<(u64, PeerId, Message)>,
+    under_way: Vec<(u64, PeerId, PeerMessage)>,
 }
 
 fn tip_at(point: Point, weight: u64) -> Tip {
@@ -155,9 +155,9 @@ impl Fixture {
         self.peers.ban(ctx, peer, reason);
     }
 
-    fn ask(&mut self, peer: PeerId, message: &Message) {
-        self.attempts += usize::from(matches!(message, Message::Find { .. }));
-        if let Message::WantBodies { points, .. } = message {
+    fn ask(&mut self, peer: PeerId, message: &PeerMessage) {
+        self.attempts += usize::from(matches!(message, PeerMessage::Find { .. }));
+        if let PeerMessage::WantBodies { points, .. } = message {
             points.iter().for_each(|point| *self.asked.entry(*point).or_default() += 1);
             self.asked_of.insert(peer);
         }
@@ -182,26 +182,26 @@ impl Fixture {
         self.sync.on_tip_moved(PeerId(id));
     }
 
-    fn receive(&mut self, from: PeerId, message: &Message) {
+    fn receive(&mut self, from: PeerId, message: &PeerMessage) {
         if self.peers.get(from).is_none() {
             return;
         }
         self.event(|test, ctx| match message {
-            Message::Intersect { request, point } => {
+            PeerMessage::Intersect { request, point } => {
                 let wrong = test.sync.on_intersect(ctx, from, *request, *point, &test.chain);
                 wrong.into_iter().for_each(|reason| test.ban(ctx, from, reason));
             }
-            Message::Headers { request, headers } => {
+            PeerMessage::Headers { request, headers } => {
                 let verdict = test.sync.on_headers(ctx, from, *request, headers, &mut test.chain);
                 verdict.err().into_iter().for_each(|reason| test.ban(ctx, from, reason));
             }
-            Message::Bodies { request, bodies } => {
+            PeerMessage::Bodies { request, bodies } => {
                 let (peers, chain) = (&mut test.peers, &mut test.chain);
                 if test.sync.on_bodies(ctx, from, *request, bodies, peers, chain).is_err() {
                     test.ban(ctx, from, ByeReason::Invalid);
                 }
             }
-            Message::Gone { request } => {
+            PeerMessage::Gone { request } => {
                 test.sync.on_not_found(ctx.now, from, *request, &mut test.peers);
             }
             _ => panic!("{message:?} is no answer"),
@@ -241,7 +241,7 @@ fn index_in(blocks: &[Block], point: &Point) -> Option<usize> {
     blocks.get(index).filter(|block| block.header.point() == *point).map(|_| index)
 }
 
-fn answer(first: Point, behaviour: &Behaviour, message: &Message) -> Option<Message> {
+fn answer(first: Point, behaviour: &Behaviour, message: &PeerMessage) -> Option<PeerMessage> {
     let (blocks, most, hollow) = match behaviour {
         Behaviour::Honest(blocks) => (blocks, HEADERS_MAX, false),
         Behaviour::Drips(blocks) => (blocks, 1, false),
@@ -251,26 +251,26 @@ fn answer(first: Point, behaviour: &Behaviour, message: &Message) -> Option<Mess
     };
     let index_of = |point: &Point| index_in(blocks, point);
     Some(match message {
-        Message::Find { request, locator } => {
+        PeerMessage::Find { request, locator } => {
             let point = *locator.iter().find(|point| index_of(point).is_some()).unwrap_or(&first);
-            Message::Intersect { request: *request, point }
+            PeerMessage::Intersect { request: *request, point }
         }
-        Message::WantHeaders { request, above } => {
+        PeerMessage::WantHeaders { request, above } => {
             let from = if *above == first { Some(0) } else { index_of(above).map(|it| it + 1) };
             match from.filter(|_| most > 0) {
                 Some(from) => {
                     let headers = blocks[from..].iter().take(most).map(|it| it.header.clone());
-                    Message::Headers { request: *request, headers: headers.collect() }
+                    PeerMessage::Headers { request: *request, headers: headers.collect() }
                 }
-                None => Message::Gone { request: *request },
+                None => PeerMessage::Gone { request: *request },
             }
         }
-        Message::WantBodies { request, points } => {
+        PeerMessage::WantBodies { request, points } => {
             let found = points.iter().map_while(|point| index_of(point).filter(|_| !hollow));
             let bodies: Vec<_> = found.take(most).map(|it| blocks[it].messages.clone()).collect();
             match bodies.is_empty() {
-                true => Message::Gone { request: *request },
-                false => Message::Bodies { request: *request, bodies },
+                true => PeerMessage::Gone { request: *request },
+                false => PeerMessage::Bodies { request: *request, bodies },
             }
         }
         _ => return None,
@@ -326,14 +326,14 @@ fn peer_with_unlinked_headers_or_foreign_bodies_is_blamed() {
     test.join(2, 2, tip_of(&blocks), Behaviour::Stalls);
     let headers: Vec<_> = blocks.iter().skip(1).map(|block| block.header.clone()).collect();
     let start = genesis(&test.builder.network);
-    test.receive(PeerId(2), &Message::Intersect { request: 1, point: start });
-    test.receive(PeerId(2), &Message::Headers { request: 2, headers });
+    test.receive(PeerId(2), &PeerMessage::Intersect { request: 1, point: start });
+    test.receive(PeerId(2), &PeerMessage::Headers { request: 2, headers });
     assert_eq!(test.blamed, [(2, ByeReason::Invalid)], "the first header is left out");
 
     test.blamed.clear();
     test.join(3, 3, tip_of(&blocks), Behaviour::Stalls);
     let elsewhere = Point { height: Height(1), hash: BlockHash(Hash([9; 32])) };
-    test.receive(PeerId(3), &Message::Intersect { request: 3, point: elsewhere });
+    test.receive(PeerId(3), &PeerMessage::Intersect { request: 3, point: elsewhere });
     assert_eq!(test.blamed, [(3, ByeReason::Protocol)], "a point that was not among those sent");
 }
 
@@ -366,7 +366,7 @@ fn blocks_owed_by_a_disconnected_peer_are_asked_from_others() {
     test.join(3, 3, tip_at(tip_of(&blocks).point, 300), Behaviour::Stalls);
     test.run(&blocks, 1_000);
     assert!(test.sync.bodies.contains_key(&PeerId(3)));
-    test.event(|test, ctx| test.peers.on_disconnected(ctx, PeerId(3), Fault::None));
+    test.event(|test, ctx| test.peers.on_disconnected(ctx, PeerId(3), Blame::None));
     let took = test.run(&blocks, 60_000).expect("the other has them");
     assert!(took < ANSWER_MS, "without waiting for the time to be up: {took}");
 }

@@ -22,12 +22,12 @@ use super::{AddSealResult, Certificates, Conflict, SealError, SealRelation};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::{EventContext, SIGNATURES_PER_EVENT_MAX, SignatureConsumer};
 use crate::contract::pruned;
-use crate::contract::tables::{self, Reader, Table};
+use crate::contract::tables::{self, DbView, Table};
 use crate::finality::backoff::Backoff;
 use crate::p2p::peers::{Lottery, Peer, Peers, answer_ms};
 use crate::types::clock::Monotonic;
 use crate::types::codec;
-use crate::types::message::{ByeReason, Message, SEALS_BYTES_MAX, SEALS_MAX};
+use crate::types::message::{ByeReason, PeerMessage, SEALS_BYTES_MAX, SEALS_MAX};
 use crate::types::point::SealRef;
 use crate::types::seal::{Seal, Step};
 
@@ -104,12 +104,12 @@ enum PageProgress {
     /// The seal has more signatures than this event may verify.
     OutOfBudget,
     /// The page is finished, or the rest of it is dropped.
-    Ended(Checked),
+    Ended(CheckedPage),
 }
 
 /// What `verify_page` has found out about a page.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Checked {
+pub struct CheckedPage {
     pub blamed: Option<(PeerId, ByeReason)>,
     pub conflict: Option<Box<Conflict>>,
 }
@@ -145,7 +145,7 @@ impl SealFetcher {
     ) {
         self.last_request_number = self.last_request_number.wrapping_add(1);
         let number = self.last_request_number;
-        ctx.out.send(peer, Message::WantSeals { request: number, after });
+        ctx.out.send(peer, PeerMessage::WantSeals { request: number, after });
         self.request = Some(SealRequest {
             peer,
             number,
@@ -310,7 +310,7 @@ impl Certificates {
         false
     }
 
-    fn holds_seal(&self, seal: SealRef, db: &dyn Reader) -> bool {
+    fn holds_seal(&self, seal: SealRef, db: &dyn DbView) -> bool {
         self.stored_checkpoint(seal.index, db).is_some_and(|held| held.seal() == seal)
     }
 
@@ -395,7 +395,7 @@ impl Certificates {
         &self,
         seals: &'a [Seal],
         peer: Option<&Peer>,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> &'a [Seal] {
         let Some(voided) = peer.and_then(|peer| peer.void_restart.as_deref()) else { return seals };
         let restart = voided.checkpoint;
@@ -449,8 +449,8 @@ impl Certificates {
     }
 
     /// Checks as much of the last answer as one event may.
-    pub(crate) fn verify_page(&mut self, ctx: &mut EventContext, peers: &mut Peers) -> Checked {
-        let mut checked = Checked::default();
+    pub(crate) fn verify_page(&mut self, ctx: &mut EventContext, peers: &mut Peers) -> CheckedPage {
+        let mut checked = CheckedPage::default();
         let allowed = ctx.budget.left_for(SignatureConsumer::Certificates);
         let mut left = allowed;
         self.check_signatures_ahead(allowed);
@@ -485,7 +485,7 @@ impl Certificates {
     ) -> PageProgress {
         let Some(seal) = page.unverified.pop_front() else {
             self.end_page(ctx, peers, page);
-            return PageProgress::Ended(Checked::default());
+            return PageProgress::Ended(CheckedPage::default());
         };
 
         let relation = match self.classify(&seal, &ctx.db) {
@@ -496,7 +496,7 @@ impl Certificates {
                 let is_forged = matches!(why, SealError::Quorum(_));
                 let suspect = self.on_invalid_seal(ctx, peers, page);
                 let blamed = if is_forged { suspect } else { None };
-                return PageProgress::Ended(Checked { blamed, conflict: None });
+                return PageProgress::Ended(CheckedPage { blamed, conflict: None });
             }
         };
 
@@ -511,7 +511,7 @@ impl Certificates {
             }
             SealRelation::Gap => {
                 self.fetch.penalize_and_back_off(peers, page.from, ctx.now.mono);
-                return PageProgress::Ended(Checked::default());
+                return PageProgress::Ended(CheckedPage::default());
             }
         };
 
@@ -534,7 +534,7 @@ impl Certificates {
             }
             Err(_) => {
                 let blamed = self.on_invalid_seal(ctx, peers, page);
-                PageProgress::Ended(Checked { blamed, conflict: None })
+                PageProgress::Ended(CheckedPage { blamed, conflict: None })
             }
         }
     }
@@ -557,17 +557,17 @@ impl Certificates {
             }
             AddSealResult::Conflict(conflict) => {
                 self.fetch.penalize_and_back_off(peers, page.from, ctx.now.mono);
-                PageProgress::Ended(Checked { blamed: None, conflict: Some(conflict) })
+                PageProgress::Ended(CheckedPage { blamed: None, conflict: Some(conflict) })
             }
             // It was the certificate that we lacked. The rest of the page was not needed, but we
             // may lack an older one.
             AddSealResult::Known => {
                 self.fetch.ask_everybody_again(OlderSeal::Uncertified);
                 self.fetch.wake();
-                PageProgress::Ended(Checked::default())
+                PageProgress::Ended(CheckedPage::default())
             }
             AddSealResult::Gap | AddSealResult::Refused(_) => {
-                PageProgress::Ended(Checked::default())
+                PageProgress::Ended(CheckedPage::default())
             }
         }
     }

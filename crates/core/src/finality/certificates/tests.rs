@@ -5,8 +5,8 @@ mod listed;
 
 use std::rc::Rc;
 
-use super::{AddSealResult, Certificates, Checked, SealError};
-use crate::contract::event::{Fault, PeerId};
+use super::{AddSealResult, Certificates, CheckedPage, SealError};
+use crate::contract::event::{Blame, PeerId};
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Ruling;
 use crate::contract::tables::{Table, index_key};
@@ -18,7 +18,7 @@ use crate::rules::sealed::Anchor;
 use crate::types::checkpoint::{Checkpoint, Voter, voters_digest};
 use crate::types::clock::{Height, Round, Slot};
 use crate::types::hash::{BlockHash, Hash, hash};
-use crate::types::message::{ByeReason, Message, STATE_PART_BYTES, Tip};
+use crate::types::message::{ByeReason, PeerMessage, STATE_PART_BYTES, Tip};
 use crate::types::network::Network;
 use crate::types::point::{Point, SealRef};
 use crate::types::seal::Seal;
@@ -120,7 +120,7 @@ impl Fixture {
     fn event<T>(
         &mut self,
         act: impl FnOnce(&mut Fixture, &mut EventContext) -> T,
-    ) -> (T, Vec<(PeerId, Message)>) {
+    ) -> (T, Vec<(PeerId, PeerMessage)>) {
         let disk = std::mem::take(&mut self.disk);
         let network = self.builder.network.clone();
         let mut ctx = fixture::event_context(&network, self.ms, &disk);
@@ -164,23 +164,23 @@ impl Fixture {
 
     /// A peer answers, and the answer is checked. Returns how many events that took, and the
     /// result.
-    fn answer(&mut self, from: PeerId, number: u32, seals: &[Seal]) -> (usize, Checked) {
+    fn answer(&mut self, from: PeerId, number: u32, seals: &[Seal]) -> (usize, CheckedPage) {
         let (taken, _) = self.event(|test, ctx| {
             test.certificates.receive(ctx, &mut test.peers, from, number, seals)
         });
         if let Err(reason) = taken {
-            return (0, Checked { blamed: Some((from, reason)), conflict: None });
+            return (0, CheckedPage { blamed: Some((from, reason)), conflict: None });
         }
         let mut events = 0;
         while self.certificates.has_seals_to_verify() {
             events += 1;
             let (checked, _) =
                 self.event(|test, ctx| test.certificates.verify_page(ctx, &mut test.peers));
-            if checked != Checked::default() {
+            if checked != CheckedPage::default() {
                 return (events, checked);
             }
         }
-        (events, Checked::default())
+        (events, CheckedPage::default())
     }
 
     /// What we ask after some time.
@@ -194,9 +194,9 @@ fn open(builder: &ChainBuilder, disk: &Disk) -> Result<Certificates, &'static st
     Certificates::open(builder.network.clone(), builder.verifier.clone(), disk)
 }
 
-fn asked(sent: &[(PeerId, Message)]) -> Option<(PeerId, u32, u64)> {
+fn asked(sent: &[(PeerId, PeerMessage)]) -> Option<(PeerId, u32, u64)> {
     sent.iter().find_map(|(peer, message)| {
-        let Message::WantSeals { request, after } = message else { return None };
+        let PeerMessage::WantSeals { request, after } = message else { return None };
         Some((*peer, *request, *after))
     })
 }
@@ -286,9 +286,9 @@ fn newcomer_fetches_all_seals_page_by_page() {
     let mut pages = 0;
     while let Some((peer, number, after)) = test.question.take() {
         let (_, sent) = server.event(|_, ctx| serve::send_seals(ctx, peer, number, after));
-        let [(_, Message::Seals { request, seals })] = &sent[..] else { panic!("{sent:?}") };
+        let [(_, PeerMessage::Seals { request, seals })] = &sent[..] else { panic!("{sent:?}") };
         let (events, checked) = test.answer(peer, *request, seals);
-        assert_eq!(checked, Checked::default());
+        assert_eq!(checked, CheckedPage::default());
         let signatures: usize = seals.iter().map(|it| it.certificate.signatures.len()).sum();
         assert!(events >= signatures.div_ceil(64), "{signatures} in {events} events");
         pages += 1;
@@ -314,12 +314,12 @@ fn late_peer_is_passed_over_and_another_one_is_asked() {
     let (second, number, _) = test.later(ANSWER_MS).expect("another");
     assert_eq!(second, PeerId(3));
     // An answer that comes too late is ignored, and the peer is not blamed.
-    assert_eq!(test.answer(first, number - 1, &line.seals), (0, Checked::default()));
+    assert_eq!(test.answer(first, number - 1, &line.seals), (0, CheckedPage::default()));
     assert_eq!(test.certificates.last().index, 0);
-    test.event(|test, ctx| test.peers.on_disconnected(ctx, second, Fault::None));
+    test.event(|test, ctx| test.peers.on_disconnected(ctx, second, Blame::None));
     let (third, number, after) = test.later(2 * ANSWER_MS).expect("the first one again");
     assert_eq!((third, after), (PeerId(2), 0));
-    assert_eq!(test.answer(third, number, &line.seals).1, Checked::default());
+    assert_eq!(test.answer(third, number, &line.seals).1, CheckedPage::default());
     assert_eq!(test.certificates.last().index, 2);
 }
 
@@ -329,10 +329,10 @@ fn peer_with_no_or_other_seals_is_passed_over_and_with_unordered_ones_is_blamed(
     let mut line = SealChain::new(&test.builder);
     line.grow(&test.builder, 2, "a");
     let (peer, number, _) = test.join(2, 2).expect("it has newer ones");
-    assert_eq!(test.answer(peer, number, &[]).1, Checked::default());
+    assert_eq!(test.answer(peer, number, &[]).1, CheckedPage::default());
     assert_eq!(test.later(1), None, "nobody else");
     let (peer, number, _) = test.join(3, 2).expect("somebody else");
-    assert_eq!(test.answer(peer, number, &line.seals[1..]).1, Checked::default());
+    assert_eq!(test.answer(peer, number, &line.seals[1..]).1, CheckedPage::default());
     let (peer, number, _) = test.join(4, 2).expect("a third one");
     line.seals.reverse();
     let (_, checked) = test.answer(peer, number, &line.seals);
@@ -362,7 +362,7 @@ fn peer_is_blamed_for_wrong_certificate_only_after_a_common_seal() {
     other.grow(&test.builder, 3, "b");
     let (peer, number, _) = test.join(3, 5).expect("it has newer ones");
     let (_, checked) = test.answer(peer, number, &other.seals[1..]);
-    assert_eq!(checked, Checked::default());
+    assert_eq!(checked, CheckedPage::default());
     assert_eq!(test.later(1), None, "it is passed over");
     assert_eq!(test.certificates.last().index, 2);
 }
@@ -456,12 +456,14 @@ fn sealed_state_is_served_in_parts() {
     };
     let mut got = Vec::new();
     for number in 0..2 {
-        let Message::State { bytes_total, bytes, .. } = part(7, number) else { panic!("a part") };
+        let PeerMessage::State { bytes_total, bytes, .. } = part(7, number) else {
+            panic!("a part")
+        };
         assert_eq!(bytes_total as usize, whole.len());
         got.extend(bytes);
     }
     assert!(got == whole);
     for (index, number) in [(7, 2), (7, u32::MAX), (8, 0)] {
-        assert!(matches!(part(index, number), Message::Gone { .. }), "{index} {number}");
+        assert!(matches!(part(index, number), PeerMessage::Gone { .. }), "{index} {number}");
     }
 }

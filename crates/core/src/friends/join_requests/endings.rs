@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::contract::pruned;
-use crate::contract::tables::{Overlay, Reader, RowKind, Table};
+use crate::contract::tables::{DbView, Overlay, RowKind, Table};
 use crate::types::clock::Timestamp;
 use crate::types::codec;
 use crate::types::key::PublicKey;
@@ -31,7 +31,7 @@ pub(crate) enum JoinEndReason {
 pub(super) struct EndedJoinRequests(BTreeMap<PublicKey, (JoinEndReason, Timestamp)>);
 
 impl EndedJoinRequests {
-    pub(crate) fn open(db: &dyn Reader) -> EndedJoinRequests {
+    pub(crate) fn open(db: &dyn DbView) -> EndedJoinRequests {
         let rows = pruned::rows::<Timestamp>(db, RowKind::EndedRequest, &[]);
         let endings = rows.filter_map(|(key, until)| {
             let (applicant, ending) = codec::decode(&key, key.len()).ok()?;

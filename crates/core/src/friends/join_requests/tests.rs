@@ -66,8 +66,11 @@ fn invitation_serves_one_applicant() {
     assert_eq!(test.receive(0, 9, &other), (JoinVerdict::Used, vec![]));
     let member = test.request(3, 51, 4);
     assert_eq!(test.receive(0, 9, &member), (JoinVerdict::Member, vec![]));
-    let kept: Vec<&Invited> = test.requests.list().collect();
-    assert_eq!(kept, [&Invited { request, inviter: key(3).public(), is_admitted: false }]);
+    let kept: Vec<&StoredJoinRequest> = test.requests.list().collect();
+    assert_eq!(
+        kept,
+        [&StoredJoinRequest { request, inviter: key(3).public(), is_admitted: false }]
+    );
 }
 
 #[test]
@@ -93,7 +96,7 @@ fn member_that_was_just_admitted_can_invite() {
     let (own, guests) = (test.request(3, 50, 4), test.request(4, 51, 60));
     let (network, state) = (&test.builder.network, &test.builder.anchor.state);
     let mut ctx = fixture::event_context(network, 0, &test.disk);
-    let admitted = Invited { request: own, inviter: key(3).public(), is_admitted: true };
+    let admitted = StoredJoinRequest { request: own, inviter: key(3).public(), is_admitted: true };
     test.requests.store(&mut ctx.db, admitted);
     let from = test.peers.get(PeerId(9)).expect("it is connected");
     let known = (&test.peers, &**network, &test.builder.verifier);

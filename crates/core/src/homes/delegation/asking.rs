@@ -9,7 +9,7 @@ use crate::p2p::peers::Peers;
 use crate::types::clock::Monotonic;
 use crate::types::hash::Hash;
 use crate::types::key::PublicKey;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::message::delegation::{DelegatedAlert, DelegationMessage};
 use crate::types::version::FIRST_WITH_DELEGATION;
 
@@ -143,7 +143,7 @@ impl Attempt {
             // On a new connection we ask again, since the answer may have been lost with the old one.
             if self.asked_on != Some(peer.id) {
                 let request = DelegationMessage::Request(self.alert.clone());
-                ctx.out.send(peer.id, Message::Delegation(request));
+                ctx.out.send(peer.id, PeerMessage::Delegation(request));
                 if self.asked_on.is_none() {
                     self.turn_ends_at = now.plus(ANSWER_MS_MAX);
                 }

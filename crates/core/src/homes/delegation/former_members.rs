@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::contract::tables::{self, Overlay, Reader, Table};
+use crate::contract::tables::{self, DbView, Overlay, Table};
 use crate::homes::watchers::Watched;
 use crate::types::checkpoint::REGISTRY_MAX;
 use crate::types::clock::{DAY_MS, Timestamp};
@@ -22,7 +22,7 @@ pub(super) const SERVED_MS: u64 = 30 * DAY_MS;
 pub(super) struct FormerMembers(BTreeMap<PublicKey, Timestamp>);
 
 impl FormerMembers {
-    pub(super) fn load(db: &dyn Reader) -> FormerMembers {
+    pub(super) fn load(db: &dyn DbView) -> FormerMembers {
         let keys = tables::entries(db, Table::Watched, KEY_PREFIX.to_vec()).map(|(key, _)| key);
         let rows = keys.take_while(|key| key.starts_with(KEY_PREFIX));
         FormerMembers(rows.filter_map(|key| tables::parse(&key[KEY_PREFIX.len()..])).collect())

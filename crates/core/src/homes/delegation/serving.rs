@@ -9,14 +9,14 @@ use super::asking::ALERTS_MAX;
 use super::former_members::FormerMembers;
 use super::{ANSWER_MS_MAX, START_MS_MAX};
 use crate::contract::event_context::EventContext;
-use crate::contract::tables::{Overlay, Reader};
+use crate::contract::tables::{DbView, Overlay};
 use crate::homes::alert_limits::DAILY_ALARMS_MAX;
 use crate::homes::watchers::Watchers;
 use crate::p2p::peers::{Peer, Peers};
 use crate::types::clock::{DAY_MS, Monotonic, Timestamp};
 use crate::types::hash::Hash;
 use crate::types::key::PublicKey;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::message::delegation::{DelegatedAlert, DelegationMessage};
 
 /// The most requests for notices that are open at a time, and again for all other alerts.
@@ -45,7 +45,7 @@ struct OpenRequest {
 }
 
 impl Serving {
-    pub(super) fn open(db: &dyn Reader) -> Serving {
+    pub(super) fn open(db: &dyn DbView) -> Serving {
         Serving {
             open: BTreeMap::new(),
             sent_ids: VecDeque::new(),
@@ -89,7 +89,7 @@ impl Serving {
         let Some(board) = peer.key else { return };
         let id = alert.id(&board);
         if self.sent_ids.contains(&id) {
-            return ctx.out.send(peer.id, Message::Delegation(DelegationMessage::Sent(id)));
+            return ctx.out.send(peer.id, PeerMessage::Delegation(DelegationMessage::Sent(id)));
         }
 
         let now = ctx.now.mono;
@@ -109,7 +109,7 @@ impl Serving {
             let start_by = now.plus(START_MS_MAX);
             self.open.insert(id, OpenRequest { board, alert, received_at: now, start_by });
         } else {
-            ctx.out.send(peer.id, Message::Delegation(DelegationMessage::Declined(id)));
+            ctx.out.send(peer.id, PeerMessage::Delegation(DelegationMessage::Declined(id)));
         }
     }
 
@@ -135,7 +135,7 @@ impl Serving {
         let board = request.map(|request| request.board);
         let concerned = watchers.other_readers().chain(&board);
         for peer in concerned.filter_map(|key| peers.connection_with(key)) {
-            ctx.out.send(peer.id, Message::Delegation(DelegationMessage::Sent(id)));
+            ctx.out.send(peer.id, PeerMessage::Delegation(DelegationMessage::Sent(id)));
         }
     }
 

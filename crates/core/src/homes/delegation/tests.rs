@@ -9,9 +9,9 @@ use crate::fixture::{self, ChainBuilder, Disk};
 use crate::homes::alert_limits::DAILY_ALARMS_MAX;
 use crate::homes::presence::Presence;
 use crate::types::clock::{DAY_MS, Monotonic, Timestamp};
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::message::delegation::{AlertTopic, DelegatedAlert};
-use crate::types::watch::{Entrusted, WatchCall};
+use crate::types::watch::{WatchCall, WatcherAssignment};
 
 /// This node is member 1. It is a reader, and so are these.
 const OTHER_READERS: [u8; 2] = [2, 3];
@@ -55,7 +55,8 @@ impl TestNode {
             assert!(chain.connect(&mut peers, &mut ctx, number.into(), number, true));
         }
         let contact = Some(notice(0).contact);
-        let request = Entrusted { contact, watchers: vec![key(1)], ..Entrusted::default() };
+        let request =
+            WatcherAssignment { contact, watchers: vec![key(1)], ..WatcherAssignment::default() };
         for board in BOARDS.filter(|board| *board != UNWATCHED) {
             watchers.entrusted(&mut ctx, peers.get(PeerId(board.into())).unwrap(), &request);
         }
@@ -80,7 +81,7 @@ impl TestNode {
         self.delegation.asking.tick(&mut ctx, &self.peers);
         let sent =
             fixture::sent(&mut ctx).into_iter().filter_map(|(peer, message)| match message {
-                Message::Delegation(message) => Some((peer.0, message)),
+                PeerMessage::Delegation(message) => Some((peer.0, message)),
                 _ => None,
             });
         sent.collect()

@@ -54,7 +54,7 @@ pub struct UnattributedOutage {
 
 /// For how long a member was online and offline, and for how long neither is known.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Tally {
+pub struct UptimeTally {
     pub present_ms: u64,
     pub out_ms: u64,
     /// For how long the member's state is unknown, not counting the time before its history begins.
@@ -116,7 +116,7 @@ impl OutageCause {
     }
 }
 
-impl Tally {
+impl UptimeTally {
     /// The member's uptime in thousandths of the known time. It is 1000 only if there was no outage
     /// at all.
     pub fn uptime_per_mille(&self) -> Option<u16> {
@@ -132,8 +132,8 @@ impl History {
     }
 
     /// Adds up for how long the member was online and offline between two times.
-    pub fn tally(&self, from: Timestamp, to: Timestamp) -> Tally {
-        let mut tally = Tally::default();
+    pub fn tally(&self, from: Timestamp, to: Timestamp) -> UptimeTally {
+        let mut tally = UptimeTally::default();
         let from = from.max(self.known_since().unwrap_or(self.now));
         for span in self.states.spans(from, to.min(self.now)) {
             let duration_ms = span.duration_ms();

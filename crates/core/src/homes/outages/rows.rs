@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::PeerOutageLog;
-use crate::contract::tables::{self, Overlay, Reader, Table};
+use crate::contract::tables::{self, DbView, Overlay, Table};
 use crate::homes::watchers::Watched;
 use crate::types::address::Address;
 use crate::types::clock::Timestamp;
@@ -32,7 +32,7 @@ enum Row {
 }
 
 /// All stored logs, by their writers.
-pub(super) fn load(db: &dyn Reader) -> BTreeMap<Address, PeerOutageLog> {
+pub(super) fn load(db: &dyn DbView) -> BTreeMap<Address, PeerOutageLog> {
     let mut logs: BTreeMap<Address, PeerOutageLog> = BTreeMap::new();
     for (writer, row) in
         outage_row_keys(db).filter_map(|key| tables::parse(&key[OUTAGE_KEY_PREFIX.len()..]))
@@ -73,7 +73,7 @@ pub(super) fn save<'a>(
     }
 }
 
-fn outage_row_keys(db: &dyn Reader) -> impl Iterator<Item = Vec<u8>> {
+fn outage_row_keys(db: &dyn DbView) -> impl Iterator<Item = Vec<u8>> {
     let keys = tables::entries(db, Table::Watched, OUTAGE_KEY_PREFIX.to_vec()).map(|(key, _)| key);
     // The public key of a watched member may begin with the prefix, too.
     keys.take_while(|key| key.starts_with(OUTAGE_KEY_PREFIX)).filter(|key| key.len() != 32)

@@ -181,7 +181,7 @@ impl Homes {
                 self.boards[member].disk.write(batch);
                 self.boards[member].writes += 1;
             } else if let Output::Send { peers, message } = output {
-                let Message::Outage(message) = &*message else { panic!("{message:?}") };
+                let PeerMessage::Outage(message) = &*message else { panic!("{message:?}") };
                 for to in peers.iter().map(|it| usize::try_from(it.0).unwrap()) {
                     self.frames += 1;
                     self.deliver(member, to, message);

@@ -105,7 +105,7 @@ impl Presence {
 
     /// Handles a life sign of another member. We pass it on if it tells us something new, or if we
     /// have passed on a search for the member. Returns false if the signature is wrong.
-    pub fn heard_of(
+    pub fn on_life_sign(
         &mut self,
         ctx: &mut EventContext,
         from: PeerId,

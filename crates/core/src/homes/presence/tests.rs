@@ -21,11 +21,11 @@ fn members_known_only_by_life_signs_stay_there_even_if_their_clocks_are_ahead() 
             let mut ctx = fixture::event_context(network, second * 1_000, &disk);
             for sign in std::mem::take(&mut answers) {
                 let known = (&peers, (&own, network, &builder.verifier));
-                assert!(presence.heard_of(&mut ctx, PeerId(2), &sign, state, known));
+                assert!(presence.on_life_sign(&mut ctx, PeerId(2), &sign, state, known));
             }
             presence.tick(&mut ctx, &peers, state);
             for (_, message) in fixture::sent(&mut ctx) {
-                let Message::Watch(message) = message else { continue };
+                let PeerMessage::Watch(message) = message else { continue };
                 let WatchMessage::Search { member, lost_at } = *message else { continue };
                 let sought = if member == key(3).public() { key(3) } else { key(4) };
                 let identity = (&sought, network, &builder.verifier);
@@ -54,7 +54,7 @@ fn connected_member_can_be_a_watcher_whatever_its_clock_shows() {
             let identity = (&other, network, &builder.verifier);
             let sign = LifeSign::sign(identity, ctx.now.wall.plus(ahead_ms), false, can_tell);
             let known = (&peers, (&own, network, &builder.verifier));
-            assert!(presence.heard_of(&mut ctx, PeerId(2), &sign, state, known));
+            assert!(presence.on_life_sign(&mut ctx, PeerId(2), &sign, state, known));
             assert_eq!(presence.can_tell(&other.public()), can_tell, "{ahead_ms} ms ahead");
         }
     }
@@ -92,12 +92,12 @@ fn relay_in_a_large_network_searches_again_if_the_answer_is_older_than_its_own_n
     presence.tick(&mut at(0), &peers, state);
     presence.members.entry(sought.public()).or_default().seen_at = Some(at(3).now.wall);
     presence.sought(&mut at(16), PeerId(2), (sought.public(), at(1).now.wall), state, known);
-    assert!(presence.heard_of(&mut at(16), PeerId(2), &sign_at(2), state, known));
+    assert!(presence.on_life_sign(&mut at(16), PeerId(2), &sign_at(2), state, known));
     for second in 17..120 {
         let mut ctx = at(second);
         presence.tick(&mut ctx, &peers, state);
         if !fixture::sent(&mut ctx).is_empty() {
-            assert!(presence.heard_of(&mut ctx, PeerId(2), &sign_at(second), state, known));
+            assert!(presence.on_life_sign(&mut ctx, PeerId(2), &sign_at(second), state, known));
         }
         assert_eq!(presence.away(&sought.public()), None, "second {second}");
     }

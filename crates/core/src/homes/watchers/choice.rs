@@ -14,10 +14,10 @@ use crate::types::clock::{DAY_MS, Monotonic, Now};
 use crate::types::contact::Contact;
 use crate::types::hash::{Hash, hash};
 use crate::types::key::PublicKey;
-use crate::types::message::preferences::OwnerWishes;
+use crate::types::message::preferences::OwnerAlertSettings;
 use crate::types::name::title;
 use crate::types::network::Network;
-use crate::types::watch::{Entrusted, Occasion, Sending, WATCHERS_MAX, WatchMessage};
+use crate::types::watch::{Occasion, Sending, WATCHERS_MAX, WatchMessage, WatcherAssignment};
 
 /// For how long we dial a member that has to hear from us. Its port may be closed.
 const DIAL_MS_MAX: u64 = 60 * 60_000;
@@ -58,13 +58,13 @@ impl Watchers {
     }
 
     /// Replaces what our watchers learn beside the contact.
-    pub(crate) fn set_wishes(
+    pub(crate) fn set_alert_settings(
         &mut self,
         ctx: &mut EventContext,
-        wishes: OwnerWishes,
+        alert_settings: OwnerAlertSettings,
         peers: &Peers,
     ) {
-        self.wishes = Some(wishes);
+        self.alert_settings = Some(alert_settings);
         self.inform_watchers(ctx, peers);
     }
 
@@ -154,7 +154,7 @@ impl Watchers {
     }
 
     fn second_contact(&self) -> Option<&Contact> {
-        self.wishes.as_ref()?.preferences.second_contact.as_ref()
+        self.alert_settings.as_ref()?.preferences.second_contact.as_ref()
     }
 
     /// Sends our changed request to our watchers, now or when they are connected.
@@ -299,13 +299,17 @@ impl Watchers {
         let may_learn =
             self.readers.as_ref().is_none_or(|readers| readers.may_learn(&member, contact));
         let is_watcher = may_learn && contact.is_some() && own.request.watchers.contains(&member);
-        let request = if is_watcher { own.request.clone() } else { Entrusted::default() };
+        let request = if is_watcher { own.request.clone() } else { WatcherAssignment::default() };
         send(ctx, peer.id, WatchMessage::Entrust(request));
 
         // An inherited watcher keeps the wishes that it has, and learns no new second contact.
         let is_coin = self.readers.is_some();
         if is_watcher && (!is_coin || self.is_reader(&member)) {
-            for message in self.wishes.iter().flat_map(|wishes| wishes.to_messages(is_coin)) {
+            for message in self
+                .alert_settings
+                .iter()
+                .flat_map(|alert_settings| alert_settings.to_messages(is_coin))
+            {
                 ctx.out.send(peer.id, message);
             }
         }

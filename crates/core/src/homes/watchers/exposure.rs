@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 
 use super::Watched;
-use crate::contract::tables::{self, Overlay, Reader, Table};
+use crate::contract::tables::{self, DbView, Overlay, Table};
 use crate::types::contact::Contact;
 use crate::types::hash::hash;
 
@@ -19,7 +19,7 @@ const KEY_PREFIX: &[u8] = b"exposed contact";
 pub(super) struct Exposure(BTreeSet<Vec<u8>>);
 
 impl Exposure {
-    pub(super) fn load(db: &dyn Reader) -> Exposure {
+    pub(super) fn load(db: &dyn DbView) -> Exposure {
         let keys = tables::entries(db, Table::Watched, KEY_PREFIX.to_vec()).map(|(key, _)| key);
         Exposure(keys.take_while(|key| key.starts_with(KEY_PREFIX)).collect())
     }

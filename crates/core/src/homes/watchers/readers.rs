@@ -18,7 +18,7 @@ use crate::types::clock::Monotonic;
 use crate::types::contact::Contact;
 use crate::types::key::PublicKey;
 use crate::types::version::FIRST_WITH_DELEGATION;
-use crate::types::watch::{Entrusted, Sending, WATCHERS_MAX};
+use crate::types::watch::{Sending, WATCHERS_MAX, WatcherAssignment};
 
 /// How many readers must have confirmed before the inherited watchers go.
 const CONFIRMATIONS_NEEDED: usize = 2;
@@ -43,7 +43,7 @@ pub(super) struct ReaderWatchers {
     removed: Vec<PublicKey>,
     /// The contact and the watchers that were stored at the start. From the first review on, it has
     /// only the inherited watchers that we keep.
-    stored: Entrusted,
+    stored: WatcherAssignment,
     is_reviewed: bool,
     was_alone: bool,
     renewal_ms: u64,
@@ -72,7 +72,11 @@ enum Handover {
 }
 
 impl ReaderWatchers {
-    pub(super) fn new(own_key: PublicKey, stored: Entrusted, round_ms: u64) -> ReaderWatchers {
+    pub(super) fn new(
+        own_key: PublicKey,
+        stored: WatcherAssignment,
+        round_ms: u64,
+    ) -> ReaderWatchers {
         ReaderWatchers {
             own_key,
             named: None,
@@ -183,7 +187,7 @@ impl ReaderWatchers {
     /// The watchers that we should have now. `own` has the present ones.
     pub(super) fn choose(
         &mut self,
-        own: &Entrusted,
+        own: &WatcherAssignment,
         presence: &Presence,
         now: Monotonic,
     ) -> Vec<PublicKey> {
@@ -288,7 +292,12 @@ impl ReaderWatchers {
 
     /// Whether a visit to this reader should carry our request. One that could not write to our
     /// contact is asked each time, since its sender may only have been restarting.
-    pub(super) fn needs_request(&self, key: &PublicKey, own: &Entrusted, now: Monotonic) -> bool {
+    pub(super) fn needs_request(
+        &self,
+        key: &PublicKey,
+        own: &WatcherAssignment,
+        now: Monotonic,
+    ) -> bool {
         let Some(reader) = self.find(key) else { return false };
         if reader.request != Handover::Confirmed {
             return true;

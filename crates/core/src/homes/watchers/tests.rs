@@ -30,7 +30,11 @@ impl Board {
         OTHERS.for_each(|it| assert!(chain.connect(&mut peers, &mut ctx, it.into(), it, true)));
 
         let watchers = inherited.iter().copied().map(key).collect();
-        let request = Entrusted { contact: OLD.parse().ok(), watchers, ..Entrusted::default() };
+        let request = WatcherAssignment {
+            contact: OLD.parse().ok(),
+            watchers,
+            ..WatcherAssignment::default()
+        };
         ctx.db.put(Table::Watched, key(1).0.to_vec(), &Watched { request, ..Watched::default() });
         let now = Monotonic(0);
         let mut watchers = Watchers::open(key(1), contact.parse().ok(), network, now, &ctx.db);
@@ -50,8 +54,8 @@ impl Board {
         self.peers.masternodes().for_each(|peer| self.watchers.greet(&mut ctx, peer));
         self.watchers.choose_watchers(&mut ctx, &Presence::default(), &self.peers);
 
-        let has_contact = |message: &Message| {
-            let Message::Watch(message) = message else { return false };
+        let has_contact = |message: &PeerMessage| {
+            let PeerMessage::Watch(message) = message else { return false };
             matches!(&**message, WatchMessage::Entrust(request) if request.contact.is_some())
         };
         let sent = fixture::sent(&mut ctx).into_iter();
@@ -102,7 +106,7 @@ fn inherited_watcher_gets_no_second_contact() {
     let disk = Disk::default();
     let mut ctx = fixture::event_context(&board.chain.network, 0, &disk);
     let preferences = AlertPreferences::new(NEW.parse().ok(), None);
-    board.watchers.wishes = Some(OwnerWishes { preferences, board_name: None });
+    board.watchers.alert_settings = Some(OwnerAlertSettings { preferences, board_name: None });
 
     board.watchers.greet(&mut ctx, board.peers.get(PeerId(6)).unwrap());
     assert_eq!(ctx.out.count(), 1, "it gets only the request");

@@ -7,14 +7,16 @@ use super::Blocks;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::{EventContext, SignatureConsumer};
 use crate::contract::note::Note;
-use crate::contract::tables::{self, Reader, Table};
+use crate::contract::tables::{self, DbView, Table};
 use crate::p2p::peers::{Peer, Peers};
 use crate::rules::refusal::Refusal;
 use crate::types::clock::{Now, Round};
 use crate::types::codec;
 use crate::types::hash::TxId;
 use crate::types::message::compact::{PackedVotes, Positions, Series};
-use crate::types::message::{ByeReason, IDS_MAX, Message, PUSHED_BYTES_MAX, PUSHED_RECORDS_MAX};
+use crate::types::message::{
+    ByeReason, IDS_MAX, PUSHED_BYTES_MAX, PUSHED_RECORDS_MAX, PeerMessage,
+};
 use crate::types::network::RuleSet;
 use crate::types::seal::Vote;
 use crate::types::tx::{Body, Tx, TxKey};
@@ -153,13 +155,13 @@ impl Blocks {
         for tx in records {
             let bytes = codec::encode(&tx).len();
             if frame.len() == PUSHED_RECORDS_MAX || frame_bytes + bytes > PUSHED_BYTES_MAX {
-                ctx.out.broadcast(to.clone(), Message::Records(take(&mut frame)));
+                ctx.out.broadcast(to.clone(), PeerMessage::Records(take(&mut frame)));
                 frame_bytes = 0;
             }
             frame.push(tx);
             frame_bytes += bytes;
         }
-        ctx.out.broadcast(to, Message::Records(frame));
+        ctx.out.broadcast(to, PeerMessage::Records(frame));
     }
 
     /// Checks in one batch the signatures of the new messages, up to the first that the mempool would
@@ -257,7 +259,7 @@ impl Blocks {
 
     /// Takes messages that were submitted before a restart back into the mempool. Those that it
     /// refuses now are in the chain already, or too old.
-    pub(super) fn restore_client_messages(&mut self, now: Now, db: &dyn Reader) {
+    pub(super) fn restore_client_messages(&mut self, now: Now, db: &dyn DbView) {
         for (_, value) in tables::entries(db, Table::Pool, Vec::new()) {
             if let Some(tx) = tables::parse::<Tx>(&value) {
                 let id = tx.id();

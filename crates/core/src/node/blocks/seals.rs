@@ -13,8 +13,8 @@ use crate::blocks::chain::{Breach, Discarded};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::{Note, Ruling};
-use crate::contract::tables::{self, Reader};
-use crate::finality::certificates::{AddSealResult, Checked, Conflict};
+use crate::contract::tables::{self, DbView};
+use crate::finality::certificates::{AddSealResult, CheckedPage, Conflict};
 use crate::finality::conflicting_certificates::ConflictingCertificate;
 use crate::finality::halt::HaltReason;
 use crate::p2p::peers::Peers;
@@ -41,7 +41,7 @@ impl Blocks {
 
     /// Verifies the seals that peers have sent.
     pub(in crate::node) fn check_seals(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
-        let Checked { blamed, conflict } = self.certificates.verify_page(ctx, peers);
+        let CheckedPage { blamed, conflict } = self.certificates.verify_page(ctx, peers);
         if let Some(conflict) = conflict {
             self.on_conflict(ctx, &conflict);
             self.chain.distrust_certificates();
@@ -106,14 +106,14 @@ impl Blocks {
     fn compute_state_of(
         &self,
         checkpoint: &Checkpoint,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) -> Option<Rc<SealedState>> {
         let state = self.chain.state_at(&checkpoint.point(), db)?;
         (state.digest() == checkpoint.state).then(|| Rc::new(state))
     }
 
     /// Tells the chain about the stored certificate with this index, and returns that certificate.
-    pub(in crate::node) fn certify(&mut self, index: u64, db: &dyn Reader) -> Option<Quorum> {
+    pub(in crate::node) fn certify(&mut self, index: u64, db: &dyn DbView) -> Option<Quorum> {
         let stored = tables::seal(db, index)?;
         self.chain.certified(stored.checkpoint(), db);
         self.sync.wake();
@@ -121,7 +121,7 @@ impl Blocks {
     }
 
     /// Looks for our key in the registry of the newest certificate, if that registry has changed.
-    pub(in crate::node) fn read_certified_registry(&mut self, db: &dyn Reader) {
+    pub(in crate::node) fn read_certified_registry(&mut self, db: &dyn DbView) {
         self.membership.read_registry(&self.network, self.certificates.last(), db);
     }
 

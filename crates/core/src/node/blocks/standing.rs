@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use crate::blocks::chain::Chain;
 use crate::contract::pruned;
 use crate::contract::status::Standing;
-use crate::contract::tables::Reader;
+use crate::contract::tables::DbView;
 use crate::finality::certificates::Certificates;
 use crate::membership::past;
 use crate::types::address::Address;
@@ -36,7 +36,7 @@ pub(in crate::node) struct OwnMembership {
 }
 
 impl OwnMembership {
-    pub(super) fn open(network: &Network, chain: &Chain, key: PublicKey, db: &dyn Reader) -> Self {
+    pub(super) fn open(network: &Network, chain: &Chain, key: PublicKey, db: &dyn DbView) -> Self {
         let address = network.address_of(&key);
         let was_member = past::was_member(db, network, chain.sealed().seal.index, &address);
         let certified_members = BTreeMap::new();
@@ -64,19 +64,19 @@ impl OwnMembership {
         &mut self,
         network: &Network,
         chain: &Chain,
-        db: &dyn Reader,
+        db: &dyn DbView,
     ) {
         self.was_member |= past::was_member(db, network, chain.sealed().seal.index, &self.address);
     }
 
     /// Looks for our key in the registries of the seals from `first` to `last`.
-    pub(super) fn find_own_key_in_seals(&mut self, first: u64, last: u64, db: &dyn Reader) {
+    pub(super) fn find_own_key_in_seals(&mut self, first: u64, last: u64, db: &dyn DbView) {
         let after = first.saturating_sub(1);
         self.was_member = self.was_member || past::was_registered(db, after, last, &self.address);
     }
 
     /// Reads the registry of the newest certificate, if it has changed.
-    pub(super) fn read_registry(&mut self, network: &Network, last: &Checkpoint, db: &dyn Reader) {
+    pub(super) fn read_registry(&mut self, network: &Network, last: &Checkpoint, db: &dyn DbView) {
         if self.registry_digest == Some(last.registry) {
             return;
         }

@@ -8,7 +8,7 @@ use crate::contract::event_context::EventContext;
 use crate::p2p::peers::Peers;
 use crate::types::clock::{Now, Round};
 use crate::types::header::SignedHeader;
-use crate::types::message::{Message, Tip};
+use crate::types::message::{PeerMessage, Tip};
 use crate::types::point::Point;
 
 /// While old blocks are fetched, peers hear of our tip only this often.
@@ -26,7 +26,7 @@ impl Blocks {
         if is_delay_over && !self.chain.has_work() {
             self.delayed_tip_at = None;
             let members = peers.masternodes().map(|peer| peer.id).collect();
-            ctx.out.broadcast(members, Message::Tip(self.own_tip(ctx.now)));
+            ctx.out.broadcast(members, PeerMessage::Tip(self.own_tip(ctx.now)));
         }
 
         let best = *self.chain.tip();
@@ -69,7 +69,7 @@ impl Blocks {
         self.announced_seal_index = self.chain.certified_index();
         self.tip_announced_at = ctx.now.mono;
         let tip = self.own_tip(ctx.now);
-        ctx.out.broadcast(to, Message::Tip(tip));
+        ctx.out.broadcast(to, PeerMessage::Tip(tip));
     }
 
     /// Notes a peer's new tip, which may show blocks or seals that we lack.

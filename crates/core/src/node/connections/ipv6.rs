@@ -11,7 +11,7 @@ use crate::contract::event_context::EventContext;
 use crate::p2p::peers::{Peers, Target};
 use crate::types::hash::{Hash, hash};
 use crate::types::host_port::HostPort;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::peer_record::AddressMessage;
 
 /// Whether any of these hosts is an IPv6 address.
@@ -23,7 +23,7 @@ pub(super) fn has_ipv6(hosts: &[HostPort]) -> bool {
 pub(super) fn ask_for_records(ctx: &mut EventContext, peers: &Peers) -> bool {
     let mut has_asked = false;
     for member in peers.masternodes().filter(|peer| peer.dialled && peer.endpoint.ip.is_ipv6()) {
-        ctx.out.send(member.id, Message::Addresses(AddressMessage::Want { buckets: u16::MAX }));
+        ctx.out.send(member.id, PeerMessage::Addresses(AddressMessage::Want { buckets: u16::MAX }));
         has_asked = true;
     }
     has_asked

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use crate::contract::event::{Input, PeerId};
 use crate::types::codec::{self, CodecError};
-use crate::types::message::{FRAME_HEAD, FrameError, KIND_LATER, Message, body_max};
+use crate::types::message::{FRAME_HEAD, FrameError, KIND_LATER, PeerMessage, body_max};
 use crate::types::rng::Rng;
 
 const NOISE_BYTES: usize = 600;
@@ -23,7 +23,7 @@ impl Content {
     pub(super) fn all() -> Vec<Content> {
         let is_known = |kind: &u8| match *kind {
             ..KIND_LATER => body_max(*kind).is_ok(),
-            kind => !Message::is_skipped(kind),
+            kind => !PeerMessage::is_skipped(kind),
         };
         let kinds = (0..=u8::MAX).filter(is_known).map(Content::Kind);
         kinds.chain([Content::Compact, Content::Trust]).collect()
@@ -37,8 +37,8 @@ pub(super) fn draw(content: Content, peer: PeerId, familiar: &[Vec<u8>], rng: &m
         let noise = draw_noise(familiar, rng);
         let frame = match content {
             Content::Kind(kind) => return decode_start(kind, &noise, peer),
-            Content::Compact => Message::Compact(codec::decode_start(&noise).ok()?),
-            Content::Trust => Message::Trust(codec::decode_start(&noise).ok()?),
+            Content::Compact => PeerMessage::Compact(codec::decode_start(&noise).ok()?),
+            Content::Trust => PeerMessage::Trust(codec::decode_start(&noise).ok()?),
         };
         decode(frame.kind(), &frame.to_frame()[FRAME_HEAD..], peer).ok()
     };
@@ -77,6 +77,6 @@ fn decode_start(kind: u8, noise: &[u8], peer: PeerId) -> Option<Input> {
 
 fn decode(kind: u8, body: &[u8], peer: PeerId) -> Result<Input, FrameError> {
     let bytes = u32::try_from(FRAME_HEAD + body.len()).expect("short");
-    let message = Message::from_body(kind, body)?.ok_or(FrameError::Kind(kind))?;
+    let message = PeerMessage::from_body(kind, body)?.ok_or(FrameError::Kind(kind))?;
     Ok(Input::Received { peer, message: Rc::new(message), bytes })
 }

@@ -26,7 +26,7 @@ use crate::p2p::peers::Peer;
 use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Now, Round, Slot};
 use crate::types::key::PublicKey;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::message::join::{JoinMessage, JoinReport, JoinStage};
 use crate::types::name::title;
 use crate::types::tx::{Body, Statement, Subject, TxKey};
@@ -200,7 +200,7 @@ impl Joining {
         to: Vec<PeerId>,
     ) {
         if self.join_requests.is_declined(&invitation) {
-            ctx.out.broadcast(to, Message::JoinProgress(JoinMessage::Declined { invitation }));
+            ctx.out.broadcast(to, PeerMessage::JoinProgress(JoinMessage::Declined { invitation }));
         }
     }
 
@@ -337,7 +337,7 @@ fn unsealed_ballot(
 }
 
 fn send(ctx: &mut EventContext, to: PeerId, message: JoinMessage) {
-    ctx.out.broadcast(vec![to], Message::JoinProgress(message));
+    ctx.out.broadcast(vec![to], PeerMessage::JoinProgress(message));
 }
 
 fn is_newcomer(replica: &Replica) -> bool {

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::Members;
-use crate::contract::event::WriteOrder;
+use crate::contract::event::WriteRequest;
 use crate::contract::event_context::{EventContext, SignatureConsumer};
 use crate::contract::{pruned, tables};
 use crate::friends::cold_keys::{ColdKeys, requested_admission};
@@ -20,7 +20,9 @@ use crate::records::filter::Filter;
 use crate::records::index::RecordIndex;
 use crate::types::address::Address;
 use crate::types::clock::{Height, Round};
-use crate::types::cold_key::{ColdAnswer, ColdKey, ColdMessage, ColdOrder, ColdRefusal, TOPIC};
+use crate::types::cold_key::{
+    ColdAnswer, ColdKey, ColdMessage, ColdRefusal, KeyReplacement, TOPIC,
+};
 use crate::types::key::PublicKey;
 use crate::types::network::Source;
 use crate::types::tx::Body;
@@ -36,14 +38,14 @@ pub(super) struct ColdKeyReader {
     scanned_height: Height,
     /// Orders from the block read last whose signatures are not checked yet, each with its writer
     /// and round.
-    unverified_orders: VecDeque<(ColdOrder, PublicKey, Round)>,
+    unverified_orders: VecDeque<(KeyReplacement, PublicKey, Round)>,
     /// The index of the last seal up to which all records have been read.
     scanned_seal_index: Option<u64>,
     /// The cold key of each member at `scanned_seal_index`.
     keys_by_member: BTreeMap<Address, ColdKey>,
     /// The last order that we have written for each seat, so that a repeated request writes
     /// nothing.
-    last_written_by_seat: BTreeMap<usize, ColdOrder>,
+    last_written_by_seat: BTreeMap<usize, KeyReplacement>,
 }
 
 impl Members {
@@ -175,7 +177,7 @@ impl Members {
         for tx in tables::body(&ctx.db, &block).unwrap_or_default() {
             if let Body::Record(record) = &tx.body
                 && record.topic == TOPIC
-                && let Some(order) = ColdOrder::parse(&record.content)
+                && let Some(order) = KeyReplacement::parse(&record.content)
             {
                 reader.unverified_orders.push_back((order, tx.sender, tx.round));
             }
@@ -228,7 +230,7 @@ impl Members {
         storage: &Storage,
         signing: &Signing,
         records: &mut Records,
-        order: &ColdOrder,
+        order: &KeyReplacement,
     ) -> Result<ColdKey, ColdRefusal> {
         let cold = self.find_cold_key(replica, records, &order.cold)?;
         let seat = self.cold_keys.keys.check(order)?;
@@ -250,7 +252,7 @@ impl Members {
             return Err(ColdRefusal::Invalid);
         }
 
-        let record = WriteOrder {
+        let record = WriteRequest {
             topic: TOPIC.to_owned(),
             content: order.to_text(),
             number: None,

@@ -5,7 +5,7 @@
 //! other clients get no number for now, and the API offers them again in the next round.
 
 use super::Records;
-use crate::contract::event::WriteOrder;
+use crate::contract::event::WriteRequest;
 use crate::node::replica::Replica;
 use crate::records::filter::is_program_topic;
 use crate::records::own_records::size;
@@ -48,7 +48,7 @@ impl Records {
         &self,
         replica: &Replica,
         now: Now,
-        orders: &[WriteOrder],
+        orders: &[WriteRequest],
     ) -> bool {
         if !self.is_quota_reserved(now.mono) {
             return false;

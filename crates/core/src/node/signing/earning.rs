@@ -10,7 +10,7 @@
 use crate::contract::event::IntendedRegistration;
 use crate::contract::event_context::EventContext;
 use crate::contract::pruned;
-use crate::contract::tables::{Reader, RowKind};
+use crate::contract::tables::{DbView, RowKind};
 use crate::node::replica::Replica;
 use crate::types::checkpoint::Registered;
 use crate::types::clock::{Monotonic, Round};
@@ -28,7 +28,7 @@ pub(in crate::node) struct Earning {
 }
 
 impl Earning {
-    pub(super) fn open(replica: &Replica, db: &dyn Reader) -> Earning {
+    pub(super) fn open(replica: &Replica, db: &dyn DbView) -> Earning {
         let worked_for = pruned::get(db, RowKind::WorkedFor, &replica.key.public().0);
         Earning { worked_for, wait: None, sent_in: [None; 4] }
     }

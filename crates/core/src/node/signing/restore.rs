@@ -5,7 +5,7 @@ use crate::contract::event::{RestoreProgress, RestoreStage, RestoredKey};
 use crate::contract::event_context::EventContext;
 use crate::node::replica::Replica;
 use crate::types::clock::{Now, Round};
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::validator::double_sign::ListeningInputs;
 use crate::validator::forging::has_quorum_alone;
 use crate::validator::restored_key::RestoreFacts;
@@ -48,7 +48,7 @@ impl RestoreWait {
         if hears_enough && self.asked_for_votes_in != Some(round) {
             self.asked_for_votes_in = Some(round);
             // Members repeat only their own votes unasked. View 0 gets those of their present view.
-            let request = Message::WantVotes {
+            let request = PeerMessage::WantVotes {
                 index: facts.own_seal + 1,
                 view: 0,
                 prepares: Vec::new(),

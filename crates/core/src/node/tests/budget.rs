@@ -25,7 +25,7 @@ struct Fixture {
     now_ms: u64,
     /// The most signatures that one event has verified.
     most: u64,
-    sent: Vec<Message>,
+    sent: Vec<PeerMessage>,
     closed: Option<ByeReason>,
 }
 
@@ -40,22 +40,22 @@ impl Fixture {
         let (endpoint, channel) = (fixture::endpoint(2), Hash([9; 32]));
         test.handle(Input::Connected { peer: PEER, endpoint, dialled: false, channel });
         let hello = test.builder.hello(&fixture::key(2), channel, false);
-        test.say(Message::Hello(hello));
+        test.say(PeerMessage::Hello(hello));
         test
     }
 
-    fn say(&mut self, message: Message) {
+    fn say(&mut self, message: PeerMessage) {
         let bytes = u32::try_from(message.to_frame().len()).expect("short");
         self.handle(Input::Received { peer: PEER, message: Rc::new(message), bytes });
     }
 
     fn handle(&mut self, event: Input) {
         let before = self.node.replica.verifier.checks();
-        let effects =
+        let outputs =
             self.node.step(now(&self.builder, self.now_ms), event, Vec::new(), &self.disk);
         self.most = self.most.max(self.node.replica.verifier.checks() - before);
-        for effect in effects {
-            match effect {
+        for output in outputs {
+            match output {
                 Output::Persist(batch) => self.disk.write(batch),
                 Output::Send { message, .. } => self.sent.push((*message).clone()),
                 Output::Close { reason, .. } => self.closed = Some(reason),
@@ -102,15 +102,15 @@ fn now(builder: &ChainBuilder, ms: u64) -> Now {
 fn messages_with_many_signatures_are_taken_in_over_several_events() {
     let mut test = Fixture::new();
     let all: Vec<Tx> = (0..46).map(|number| test.evidence(number)).collect();
-    test.say(Message::Have(all.iter().map(Tx::id).collect()));
+    test.say(PeerMessage::Have(all.iter().map(Tx::id).collect()));
     let mut answered = 0;
     for _ in 0..200 {
-        let wanted: Vec<Message> = std::mem::take(&mut test.sent);
+        let wanted: Vec<PeerMessage> = std::mem::take(&mut test.sent);
         for message in wanted {
-            let Message::Want(ids) = message else { continue };
+            let PeerMessage::Want(ids) = message else { continue };
             let ids: BTreeSet<TxId> = ids.into_iter().collect();
             let list = all.iter().filter(|tx| ids.contains(&tx.id())).cloned().collect();
-            test.say(Message::Messages(list));
+            test.say(PeerMessage::Messages(list));
             answered += 1;
         }
         test.now_ms += 50;
@@ -137,9 +137,9 @@ fn masternode_that_delivers_endless_variants_of_its_heartbeat_is_closed() {
     };
     let all: Vec<Tx> = (0..8_000).map(variant).collect();
     for some in all.chunks(32) {
-        test.say(Message::Have(some.iter().map(Tx::id).collect()));
+        test.say(PeerMessage::Have(some.iter().map(Tx::id).collect()));
         if test.closed.is_none() {
-            test.say(Message::Messages(some.to_vec()));
+            test.say(PeerMessage::Messages(some.to_vec()));
         }
     }
     assert_eq!(test.closed, Some(ByeReason::Budget));
@@ -151,12 +151,12 @@ fn masternode_that_delivers_endless_variants_of_its_heartbeat_is_closed() {
 fn masternode_that_asks_for_much_more_than_it_sends_is_closed() {
     let mut test = Fixture::new();
     let evidence = test.evidence(0);
-    test.say(Message::Have(vec![evidence.id()]));
-    test.say(Message::Messages(vec![evidence.clone()]));
+    test.say(PeerMessage::Have(vec![evidence.id()]));
+    test.say(PeerMessage::Messages(vec![evidence.clone()]));
     assert!(test.node.replica.blocks.mempool().contains(&evidence.id()));
     test.sent.clear();
     let asked = (0..2_000).take_while(|_| {
-        test.say(Message::Want(vec![evidence.id(); 64]));
+        test.say(PeerMessage::Want(vec![evidence.id(); 64]));
         test.closed.is_none()
     });
     let asked = asked.count();

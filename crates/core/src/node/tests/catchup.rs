@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use super::super::Node;
-use crate::contract::event::{Fault, Input, Output, PeerId};
+use crate::contract::event::{Blame, Input, Output, PeerId};
 use crate::contract::note::{Note, Ruling};
 use crate::fetch::serve;
 use crate::fetch::sync::WINDOW_MAX;
@@ -18,7 +18,7 @@ use crate::types::block::Block;
 use crate::types::clock::{Height, Monotonic, Now, Round, Slot};
 use crate::types::hash::{BlockHash, Hash, TxId};
 use crate::types::key::Verifier;
-use crate::types::message::{ByeReason, Message, Tip};
+use crate::types::message::{ByeReason, PeerMessage, Tip};
 use crate::types::network::Network;
 use crate::types::point::Point;
 
@@ -79,28 +79,31 @@ impl Server {
         self.tip.unwrap_or(Tip { point, round, slot, weight, seal, forger: None })
     }
 
-    fn answer(&mut self, message: &Message) -> Vec<Message> {
-        let forged = self.forged.as_mut().filter(|_| !matches!(message, Message::WantSeals { .. }));
+    fn answer(&mut self, message: &PeerMessage) -> Vec<PeerMessage> {
+        let forged =
+            self.forged.as_mut().filter(|_| !matches!(message, PeerMessage::WantSeals { .. }));
         let from = forged.unwrap_or(&mut self.single_node);
         let SingleNode { builder, disk, chain, .. } = &*from;
         vec![match message {
-            Message::WantSeals { request, after } => {
+            PeerMessage::WantSeals { request, after } => {
                 let mut ctx = fixture::event_context(&builder.network, 1, disk);
                 serve::send_seals(&mut ctx, PeerId(0), *request, *after);
                 fixture::sent(&mut ctx).remove(0).1
             }
-            Message::Find { request, .. }
-            | Message::WantHeaders { request, .. }
-            | Message::WantBodies { request, .. }
+            PeerMessage::Find { request, .. }
+            | PeerMessage::WantHeaders { request, .. }
+            | PeerMessage::WantBodies { request, .. }
                 if self.gone =>
             {
-                Message::Gone { request: *request }
+                PeerMessage::Gone { request: *request }
             }
-            Message::Find { request, locator } => {
+            PeerMessage::Find { request, locator } => {
                 serve::common_point(disk, *request, locator, chain)
             }
-            Message::WantHeaders { request, above } => serve::headers(disk, *request, above, chain),
-            Message::WantBodies { request, points } => serve::bodies(disk, *request, points),
+            PeerMessage::WantHeaders { request, above } => {
+                serve::headers(disk, *request, above, chain)
+            }
+            PeerMessage::WantBodies { request, points } => serve::bodies(disk, *request, points),
             _ => return Vec::new(),
         }]
     }
@@ -112,7 +115,7 @@ struct World {
     disk: Disk,
     servers: BTreeMap<PeerId, Server>,
     ms: u64,
-    under_way: Vec<(u64, PeerId, Message)>,
+    under_way: Vec<(u64, PeerId, PeerMessage)>,
     closed: Vec<(PeerId, ByeReason)>,
     bodies: BTreeMap<Point, u32>,
     headers_wanted: u32,
@@ -169,13 +172,13 @@ impl World {
 
     fn handle(&mut self, event: Input) {
         let now = at(&self.builder.network, self.ms);
-        let effects = self.node.step(now, event, Vec::new(), &self.disk);
-        self.perform(effects);
+        let outputs = self.node.step(now, event, Vec::new(), &self.disk);
+        self.perform(outputs);
     }
 
-    fn perform(&mut self, effects: Vec<Output>) {
-        for effect in effects {
-            match effect {
+    fn perform(&mut self, outputs: Vec<Output>) {
+        for output in outputs {
+            match output {
                 Output::Guard(record) => {
                     self.disk.signed.admit(record).expect("nothing is signed twice");
                 }
@@ -186,7 +189,7 @@ impl World {
                     }
                 }
                 Output::Close { peer, reason } => self.closed.push((peer, reason)),
-                Output::Stop(_) => panic!("no peer has our key: {effect:?}"),
+                Output::Stop(_) => panic!("no peer has our key: {output:?}"),
                 Output::Note(Note::SealConflict { index, ruling }) => {
                     self.conflicts.push((index, ruling));
                 }
@@ -209,21 +212,21 @@ impl World {
         );
     }
 
-    fn send(&mut self, peer: PeerId, message: &Message) {
-        if let Message::WantBodies { points, .. } = message {
+    fn send(&mut self, peer: PeerId, message: &PeerMessage) {
+        if let PeerMessage::WantBodies { points, .. } = message {
             points.iter().for_each(|point| *self.bodies.entry(*point).or_default() += 1);
         }
-        if let Message::Have(ids) = message {
+        if let PeerMessage::Have(ids) = message {
             self.announced.extend(ids);
         }
-        self.headers_wanted += u32::from(matches!(message, Message::WantHeaders { .. }));
+        self.headers_wanted += u32::from(matches!(message, PeerMessage::WantHeaders { .. }));
         if let Some(server) = self.servers.get_mut(&peer) {
             let answers = server.answer(message).into_iter();
             self.under_way.extend(answers.map(|answer| (self.ms + TRIP_MS, peer, answer)));
         }
     }
 
-    fn receive(&mut self, peer: PeerId, message: Message) {
+    fn receive(&mut self, peer: PeerId, message: PeerMessage) {
         if self.closed.iter().all(|(other, _)| *other != peer) {
             let bytes = u32::try_from(message.to_frame().len()).expect("short");
             self.handle(Input::Received { peer, message: Rc::new(message), bytes });
@@ -244,18 +247,18 @@ impl World {
         let endpoint = fixture::endpoint(number);
         self.handle(Input::Connected { peer, endpoint, dialled: false, channel });
         let hello = self.builder.hello(&key(number), channel, false);
-        self.receive(peer, Message::Hello(hello));
+        self.receive(peer, PeerMessage::Hello(hello));
         self.show(peer);
     }
 
     fn show(&mut self, peer: PeerId) {
         let tip = self.servers[&peer].tip();
-        self.receive(peer, Message::Tip(tip));
+        self.receive(peer, PeerMessage::Tip(tip));
     }
 
     fn leave(&mut self, peer: PeerId) {
         self.servers.remove(&peer);
-        self.handle(Input::Disconnected { peer, fault: Fault::None });
+        self.handle(Input::Disconnected { peer, fault: Blame::None });
     }
 
     /// Runs until `until` holds, for at most `most_ms`. Returns whether it holds.
@@ -399,7 +402,7 @@ fn peers_on_a_chain_that_conflicts_with_a_seal_are_ignored_and_not_banned() {
     let (round, _) = world.builder.network.clock.at(now.wall).expect("after the origin");
     let block = fork.forge((round, Slot(0)), Vec::new(), 1);
     let ids = Vec::new();
-    world.receive(late, Message::NewBlock { header: block.header, ids });
+    world.receive(late, PeerMessage::NewBlock { header: block.header, ids });
     world.run(10_000, |_| false);
     assert!(world.is_at(&tip));
     assert_eq!(world.blamed(), []);

@@ -1,9 +1,9 @@
-//! Crashes a node after each effect of the event in which it forges, and restarts it in the same
+//! Crashes a node after each output of the event in which it forges, and restarts it in the same
 //! slot with other messages. It must never send a second block for that slot. The simulator tries
 //! this at random, and this test tries every case.
 
 use super::*;
-use crate::contract::event::{Fault, Request, RequestId};
+use crate::contract::event::{Blame, Request, RequestId};
 use crate::contract::note::MissReason;
 use crate::contract::tables::Table;
 use crate::fixture::ChainBuilder;
@@ -67,19 +67,19 @@ impl World {
         self.network.address_of(&fixture::key(founder).public()).to_string()
     }
 
-    /// Lets node 0 forge, and crashes it after `count` effects. Returns the signed block, and how
-    /// many effects the event had in all.
+    /// Lets node 0 forge, and crashes it after `count` outputs. Returns the signed block, and how
+    /// many outputs the event had in all.
     fn die_after(&mut self, count: usize) -> (BlockRecord, usize) {
         self.now_ms += 100;
         let now = self.now();
-        let effects = self.nodes[0].step(now, Input::Wake, Vec::new(), &self.disks[0]);
-        let Some(Output::Guard(SignRecord::Block(signed))) = effects.first().cloned() else {
-            panic!("it forges, and guards first: {effects:?}");
+        let outputs = self.nodes[0].step(now, Input::Wake, Vec::new(), &self.disks[0]);
+        let Some(Output::Guard(SignRecord::Block(signed))) = outputs.first().cloned() else {
+            panic!("it forges, and guards first: {outputs:?}");
         };
-        let all = effects.len();
+        let all = outputs.len();
         self.down = Some(0);
-        for effect in effects.into_iter().take(count) {
-            for (index, event) in self.perform(0, effect) {
+        for output in outputs.into_iter().take(count) {
+            for (index, event) in self.perform(0, output) {
                 self.deliver(index, event);
             }
         }
@@ -91,7 +91,7 @@ impl World {
         self.now_ms += 300;
         self.down = None;
         self.nodes[0] = self.open(0);
-        self.deliver(1, Input::Disconnected { peer: PeerId(1), fault: Fault::None });
+        self.deliver(1, Input::Disconnected { peer: PeerId(1), fault: Blame::None });
         assert!(!self.senders().contains(&self.address(BEFORE)), "another mempool");
         self.submit(0, AFTER, round);
     }
@@ -102,8 +102,8 @@ impl World {
     }
 }
 
-/// Runs one crash after `count` effects, and returns the outcome. `None` if the event has fewer
-/// effects.
+/// Runs one crash after `count` outputs, and returns the outcome. `None` if the event has fewer
+/// outputs.
 fn case(database: Database, count: usize) -> Option<Outcome> {
     let (network, slot) = network_with_own_slot();
     let (mut world, round) = (World::of(network, 2), Round(0));

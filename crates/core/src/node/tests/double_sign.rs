@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use super::{SLOT_MS, World, network};
-use crate::contract::event::{Fault, Input, Output, PeerId, StopReason};
+use crate::contract::event::{Blame, Input, Output, PeerId, StopReason};
 use crate::contract::event_context::EventContext;
 use crate::contract::note::MissReason;
 use crate::contract::status::SignProtection;
@@ -19,7 +19,7 @@ use crate::types::endpoint::Endpoint;
 use crate::types::hash::{BlockHash, Hash};
 use crate::types::header::{Header, SignedHeader};
 use crate::types::key::{PublicKey, SecretKey, Verifier};
-use crate::types::message::{ByeReason, Message};
+use crate::types::message::{ByeReason, PeerMessage};
 use crate::types::point::SealRef;
 use crate::types::seal::{Quorum, Step, Vote};
 use crate::types::sign::{ProtectionState, SignRecord, SignState, UnprovenReason, VoteRecord};
@@ -99,7 +99,7 @@ impl World {
     /// Restarts node 0, and tells node 1 that the connection has ended.
     fn restart(&mut self) {
         self.nodes[0] = self.open(0);
-        self.deliver(1, Input::Disconnected { peer: PeerId(1), fault: Fault::None });
+        self.deliver(1, Input::Disconnected { peer: PeerId(1), fault: Blame::None });
     }
 }
 
@@ -164,8 +164,8 @@ fn waiting_node_goes_past_a_vote_that_a_second_node_had_cast() {
     let (at, value) = ((index, 2, Step::Prepare), Some(Hash([1; 32])));
     assert_eq!(signed.vote.map(|vote| (vote.view, vote.step)), Some((at.1, at.2)));
     let vote = Vote::sign(at, value, &fixture::key(1), &world.network, &world.verifier);
-    let effects = say(&mut world, 9, Message::Votes(vec![vote]));
-    assert!(!effects.iter().any(|effect| matches!(effect, Output::Stop(_))), "{effects:?}");
+    let outputs = say(&mut world, 9, PeerMessage::Votes(vec![vote]));
+    assert!(!outputs.iter().any(|output| matches!(output, Output::Stop(_))), "{outputs:?}");
     let status = world.nodes[0].status(world.now()).sign_state;
     assert_eq!(status.protection, SignProtection::Waiting);
     assert_eq!(status.vote.map(|vote| vote.view), Some(3));
@@ -189,36 +189,36 @@ fn node_whose_key_signs_elsewhere_stops_after_all_is_on_disk() {
         forger: fixture::key(1).public(),
     };
     let header = header.sign(&fixture::key(1), &world.network, &world.verifier);
-    let effects = hear(&mut world, header);
-    let Some(Output::Guard(SignRecord::Correction(state))) = effects.first() else {
-        panic!("on disk before all else: {effects:?}")
+    let outputs = hear(&mut world, header);
+    let Some(Output::Guard(SignRecord::Correction(state))) = outputs.first() else {
+        panic!("on disk before all else: {outputs:?}")
     };
     assert_eq!(state.protection, ProtectionState::Unproven(UnprovenReason::Elsewhere));
-    assert!(matches!(effects.last(), Some(Output::Stop(StopReason::KeyElsewhere))), "{effects:?}");
+    assert!(matches!(outputs.last(), Some(Output::Stop(StopReason::KeyElsewhere))), "{outputs:?}");
     assert!(!world.nodes[0].status(world.now()).sign_state.proven);
     // Even if the driver ignores `Stop`, the node signs nothing in the following slots.
     let forged = world.nodes[0].status(world.now()).duties.forged;
     for _ in 0..30 {
         world.now_ms += SLOT_MS / 2;
         let now = world.now();
-        let effects = world.nodes[0].step(now, Input::Wake, Vec::new(), &world.disks[0]);
-        let signs = |effect: &Output| {
+        let outputs = world.nodes[0].step(now, Input::Wake, Vec::new(), &world.disks[0]);
+        let signs = |output: &Output| {
             matches!(
-                effect,
+                output,
                 Output::Guard(
                     SignRecord::Block(_) | SignRecord::Vote(_) | SignRecord::Heartbeat(_)
                 )
             )
         };
-        assert!(!effects.iter().any(signs), "{effects:?}");
+        assert!(!outputs.iter().any(signs), "{outputs:?}");
     }
     assert_eq!(world.nodes[0].status(world.now()).duties.forged, forged);
 }
 
-/// Connects a new peer that announces this block, and returns the effects of node 0.
+/// Connects a new peer that announces this block, and returns the outputs of node 0.
 fn hear(world: &mut World, header: SignedHeader) -> Vec<Output> {
     greet(world, 9, 3);
-    say(world, 9, Message::NewBlock { header, ids: vec![] })
+    say(world, 9, PeerMessage::NewBlock { header, ids: vec![] })
 }
 
 /// Connects a peer with the fixture's key `number` to node 0. A key that is no founder's makes it
@@ -231,21 +231,21 @@ fn greet(world: &mut World, peer: u64, number: u8) {
         ChainBuilder::new(world.network.clone()).hello(&fixture::key(number), channel, dialled);
     let now = world.now();
     let _ = world.nodes[0].step(now, connected, Vec::new(), &world.disks[0]);
-    let _ = say(world, peer.0, Message::Hello(hello));
+    let _ = say(world, peer.0, PeerMessage::Hello(hello));
 }
 
-/// Delivers a peer's message to node 0, and returns the effects.
-fn say(world: &mut World, peer: u64, message: Message) -> Vec<Output> {
+/// Delivers a peer's message to node 0, and returns the outputs.
+fn say(world: &mut World, peer: u64, message: PeerMessage) -> Vec<Output> {
     let bytes = u32::try_from(message.to_frame().len()).expect("short");
     let event = Input::Received { peer: PeerId(peer), message: Rc::new(message), bytes };
     let now = world.now();
     world.nodes[0].step(now, event, Vec::new(), &world.disks[0])
 }
 
-/// The connections that these effects close, each with the reason.
-fn closed(effects: &[Output]) -> Vec<(PeerId, ByeReason)> {
-    let closed = effects.iter().filter_map(|effect| {
-        if let Output::Close { peer, reason } = effect { Some((*peer, *reason)) } else { None }
+/// The connections that these outputs close, each with the reason.
+fn closed(outputs: &[Output]) -> Vec<(PeerId, ByeReason)> {
+    let closed = outputs.iter().filter_map(|output| {
+        if let Output::Close { peer, reason } = output { Some((*peer, *reason)) } else { None }
     });
     closed.collect()
 }
@@ -269,8 +269,8 @@ fn peer_with_a_forged_vote_of_ours_is_banned_and_its_forged_quorums_are_ignored(
     // ignored.
     for (peer, number) in [(9, 77), (10, 2)] {
         greet(&mut world, peer, number);
-        let effects = say(&mut world, peer, Message::Votes(vec![forged; 256]));
-        assert_eq!(closed(&effects), [(PeerId(peer), ByeReason::Invalid)]);
+        let outputs = say(&mut world, peer, PeerMessage::Votes(vec![forged; 256]));
+        assert_eq!(closed(&outputs), [(PeerId(peer), ByeReason::Invalid)]);
     }
     // A bad signature in a quorum is not punished, because the peer may have a different list of
     // voters.
@@ -288,7 +288,7 @@ fn peer_with_a_forged_vote_of_ours_is_banned_and_its_forged_quorums_are_ignored(
             .collect::<std::collections::BTreeMap<_, _>>()
             .into_iter()
             .collect();
-        say(world, 11, Message::Prepared(Box::new(Quorum::new(checkpoint, view, &votes))))
+        say(world, 11, PeerMessage::Prepared(Box::new(Quorum::new(checkpoint, view, &votes))))
     };
     assert_eq!(closed(&prepared(&mut world, 50, false)), []);
     assert_eq!(closed(&prepared(&mut world, 51, true)), []);
@@ -380,17 +380,17 @@ struct Clocked {
 impl Clocked {
     fn handle(&mut self, event: Input) -> Vec<Output> {
         let now = Now { wall: self.wall, mono: self.mono, synchronised: true };
-        let effects = self.world.nodes[0].step(now, event, Vec::new(), &self.world.disks[0]);
-        for effect in &effects {
-            if let Output::Persist(batch) = effect {
+        let outputs = self.world.nodes[0].step(now, event, Vec::new(), &self.world.disks[0]);
+        for output in &outputs {
+            if let Output::Persist(batch) = output {
                 self.world.disks[0].write(batch.clone());
             }
-            if let Output::Guard(record) = effect {
+            if let Output::Guard(record) = output {
                 let admitted = self.world.disks[0].signed.admit(*record);
                 self.world.disks[0].signed = admitted.expect("nothing is signed twice");
             }
         }
-        effects
+        outputs
     }
 
     /// Runs the node until just before `round` begins.
@@ -435,13 +435,13 @@ fn heartbeat_that_we_sent_with_the_clock_ahead_is_not_taken_for_that_of_a_second
         let endpoint = fixture::endpoint(2);
         it.handle(Input::Connected { peer, endpoint, dialled: false, channel });
         let hello = ChainBuilder::new(network).hello(&fixture::key(2), channel, false);
-        for message in [Message::Hello(hello), Message::Messages(vec![last])] {
-            let effects =
+        for message in [PeerMessage::Hello(hello), PeerMessage::Messages(vec![last])] {
+            let outputs =
                 it.handle(Input::Received { peer, message: Rc::new(message), bytes: 200 });
-            let stops = effects.iter().any(|effect| matches!(effect, Output::Stop(_)));
+            let stops = outputs.iter().any(|output| matches!(output, Output::Stop(_)));
             assert!(
                 !stops,
-                "after a restart: {restarts}, without its database: {loses_database}: {effects:?}"
+                "after a restart: {restarts}, without its database: {loses_database}: {outputs:?}"
             );
         }
         assert!(it.world.nodes[0].status(it.world.now()).sign_state.proven);

@@ -3,7 +3,7 @@
 //! by it.
 
 use super::*;
-use crate::contract::discovery::DialFailure;
+use crate::contract::discovery::DialError;
 use crate::contract::status::Status;
 use crate::contract::tables::Overlay;
 use crate::fixture::ChainBuilder;
@@ -11,7 +11,7 @@ use crate::types::block::messages_root;
 use crate::types::evidence::OffenceKind;
 use crate::types::hash::TxId;
 use crate::types::header::{Header, SignedHeader};
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::seal::Vote;
 use crate::types::watch::{LifeSign, WatchMessage};
 
@@ -28,7 +28,7 @@ struct Line {
     disks: Vec<Disk>,
     now_ms: u64,
     /// The messages that the middle node has sent to the end node.
-    sent: Vec<Message>,
+    sent: Vec<PeerMessage>,
 }
 
 impl Line {
@@ -55,7 +55,7 @@ impl Line {
         self.deliver(index, connected);
         let hello =
             ChainBuilder::new(self.network.clone()).hello(&fixture::key(OFFENDER), channel, false);
-        self.say_to(index, Message::Hello(hello));
+        self.say_to(index, PeerMessage::Hello(hello));
     }
 
     /// Runs until a slot of the offender has begun, and returns `count` different blocks for it,
@@ -82,11 +82,11 @@ impl Line {
     }
 
     /// Delivers a message from the offender to the middle node.
-    fn say(&mut self, message: Message) {
+    fn say(&mut self, message: PeerMessage) {
         self.say_to(MIDDLE, message);
     }
 
-    fn say_to(&mut self, index: usize, message: Message) {
+    fn say_to(&mut self, index: usize, message: PeerMessage) {
         let bytes = u32::try_from(message.to_frame().len()).expect("short");
         let message = Rc::new(message);
         self.deliver(index, Input::Received { peer: STRANGER, message, bytes });
@@ -96,17 +96,17 @@ impl Line {
         let mut events = VecDeque::from([(index, event)]);
         while let Some((index, event)) = events.pop_front() {
             let now = self.now();
-            for effect in self.nodes[index].step(now, event, Vec::new(), &self.disks[index]) {
-                events.extend(self.perform(index, effect));
+            for output in self.nodes[index].step(now, event, Vec::new(), &self.disks[index]) {
+                events.extend(self.perform(index, output));
             }
         }
     }
 
-    /// Carries out a node's effect, and returns the resulting events. A neighbour's peer id is its
+    /// Carries out a node's output, and returns the resulting events. A neighbour's peer id is its
     /// index plus one.
-    fn perform(&mut self, index: usize, effect: Output) -> Vec<(usize, Input)> {
+    fn perform(&mut self, index: usize, output: Output) -> Vec<(usize, Input)> {
         let name = |index: usize| PeerId(index as u64 + 1);
-        match effect {
+        match output {
             Output::Guard(record) => {
                 let admitted = self.disks[index].signed.admit(record);
                 self.disks[index].signed = admitted.expect("nothing is signed twice");
@@ -124,10 +124,7 @@ impl Line {
             Output::Dial { endpoint } | Output::DialMember { endpoint } => {
                 let right = u8::try_from(index + 2).expect("few");
                 if index == END || endpoint != fixture::endpoint(right) {
-                    return vec![(
-                        index,
-                        Input::DialFailed { endpoint, why: DialFailure::Refused },
-                    )];
+                    return vec![(index, Input::DialFailed { endpoint, why: DialError::Refused })];
                 }
                 let channel = Hash([right; 32]);
                 let far = fixture::endpoint(right - 1);
@@ -144,7 +141,7 @@ impl Line {
             }
             // The offender answers no ping, so its connection may be closed.
             Output::Close { peer: STRANGER, .. } => {}
-            Output::Close { .. } | Output::Stop(_) => panic!("no reason to close: {effect:?}"),
+            Output::Close { .. } | Output::Stop(_) => panic!("no reason to close: {output:?}"),
             Output::Resolve { .. } | Output::Reply { .. } | Output::Note(_) => {}
             Output::Punch { .. }
             | Output::OpenRelay { .. }
@@ -197,8 +194,8 @@ impl Line {
 }
 
 /// The message that announces an empty block.
-fn announcement(header: &SignedHeader) -> Message {
-    Message::NewBlock { header: header.clone(), ids: Vec::new() }
+fn announcement(header: &SignedHeader) -> PeerMessage {
+    PeerMessage::NewBlock { header: header.clone(), ids: Vec::new() }
 }
 
 #[test]
@@ -211,12 +208,12 @@ fn both_votes_of_an_equivocation_reach_a_node_that_saw_neither() {
         Vote::sign(position, value, &fixture::key(OFFENDER), &line.network, &line.verifier)
     };
     let (first, second) = (vote(1), vote(2));
-    line.say(Message::Vote(first));
+    line.say(PeerMessage::Vote(first));
     assert!(line.evidence(MIDDLE).is_empty());
-    line.say(Message::Vote(second));
+    line.say(PeerMessage::Vote(second));
     let told = line.sent.len();
-    line.say(Message::Vote(second));
-    line.say(Message::Vote(first));
+    line.say(PeerMessage::Vote(second));
+    line.say(PeerMessage::Vote(first));
     assert_eq!(line.sent.len(), told, "once");
     line.ends_in_a_penalty(OffenceKind::Votes { index: 1 });
 }
@@ -226,7 +223,7 @@ fn second_block_of_a_slot_reaches_a_node_that_saw_only_the_first() {
     let mut line = Line::new();
     let blocks = line.blocks_of_offender(2);
     let (tip, round) = (blocks[0].point(), blocks[0].header.round);
-    let shown: Vec<Message> = blocks.iter().map(announcement).collect();
+    let shown: Vec<PeerMessage> = blocks.iter().map(announcement).collect();
     line.say(shown[0].clone());
     assert!(line.evidence(MIDDLE).is_empty());
     assert_eq!(line.status(END).tip, line.status(MIDDLE).tip);
@@ -252,7 +249,7 @@ fn juror_cannot_stop_the_network_by_giving_nodes_different_blocks_for_its_slot()
             let ids = vec![TxId(Hash([byte; 32]))];
             let header = Header { messages_root: messages_root(&ids), ..real.header.clone() };
             let header = header.sign(&fixture::key(OFFENDER), &line.network, &line.verifier);
-            line.say_to(end, Message::NewBlock { header, ids });
+            line.say_to(end, PeerMessage::NewBlock { header, ids });
         }
     }
     line.say(announcement(&real));
@@ -289,8 +286,8 @@ fn few_of_many_backdated_life_signs_are_passed_on() {
     for second in 1..=100 {
         let identity = (&fixture::key(OFFENDER), &*line.network, &line.verifier);
         let sign = LifeSign::sign(identity, Timestamp(second * 1_000), false, second % 2 == 1);
-        line.say(Message::Watch(Box::new(WatchMessage::LifeSign(sign))));
+        line.say(PeerMessage::Watch(Box::new(WatchMessage::LifeSign(sign))));
     }
-    let passed_on = line.sent[before..].iter().filter(|it| matches!(it, Message::Watch(_)));
+    let passed_on = line.sent[before..].iter().filter(|it| matches!(it, PeerMessage::Watch(_)));
     assert_eq!(passed_on.count(), 1 + 12, "the first one answers the search for it");
 }

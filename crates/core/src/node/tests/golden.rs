@@ -15,7 +15,7 @@ use crate::types::address::Address;
 use crate::types::checkpoint::{Checkpoint, Registered, Voter, voters_digest};
 use crate::types::clock::{Height, Round, Timestamp};
 use crate::types::codec;
-use crate::types::cold_key::{ColdAnswer, ColdKey, ColdMessage, ColdOrder, ColdRefusal, Role};
+use crate::types::cold_key::{ColdAnswer, ColdKey, ColdMessage, ColdRefusal, KeyReplacement, Role};
 use crate::types::contact::Contact;
 use crate::types::hash::{BlockHash, Hash, hash};
 use crate::types::hex;
@@ -30,19 +30,19 @@ use crate::types::message::inquiry::{
 };
 use crate::types::message::join::{JoinMessage, JoinReport, JoinStage};
 use crate::types::message::outage::{Entry, Log, OutageMessage, OutageObservation};
-use crate::types::message::preferences::{AlertPreferences, OwnerWishes};
+use crate::types::message::preferences::{AlertPreferences, OwnerAlertSettings};
 use crate::types::message::reading::{Reading, ReadingMessage};
 use crate::types::message::relay::{RelayMessage, Ticket};
-use crate::types::message::reserve::Refused;
+use crate::types::message::reserve::RefusedAuthors;
 use crate::types::message::restart::{Restart, RestartMessage};
 use crate::types::message::space::{SnapshotPart, SpaceMessage};
 use crate::types::message::trust::{TrustMessage, TrustSummary};
-use crate::types::message::{KIND_LATER, Message};
+use crate::types::message::{KIND_LATER, PeerMessage};
 use crate::types::name::Name;
 use crate::types::network::trust_list::{SignedList, TrustList};
 use crate::types::network::{LedgerReader, Network};
 use crate::types::point::SealRef;
-use crate::types::pow::{LedgerTip, OrderKind, PowAddress};
+use crate::types::pow::{LedgerTip, PowAddress, RegistryRequestKind};
 use crate::types::record::Record;
 use crate::types::seal::Step;
 use crate::types::tx::{Body, Subject, Tx};
@@ -189,37 +189,37 @@ struct Frames {
 }
 
 impl Frames {
-    fn add(&mut self, name: &str, message: Message) {
+    fn add(&mut self, name: &str, message: PeerMessage) {
         let frame = message.to_frame();
         self.kinds.insert(message.kind());
-        assert_eq!(Message::from_frame(&frame), Some(message), "{name}");
+        assert_eq!(PeerMessage::from_frame(&frame), Some(message), "{name}");
         assert_eq!(self.bytes.insert(name.to_owned(), hex::encode(&frame)), None, "{name}");
     }
 
     fn compact(&mut self, name: &str, message: CompactMessage) {
-        self.add(name, Message::Compact(message));
+        self.add(name, PeerMessage::Compact(message));
     }
 
     fn trust(&mut self, name: &str, message: TrustMessage) {
-        self.add(name, Message::Trust(message));
+        self.add(name, PeerMessage::Trust(message));
     }
 }
 
 fn add_announcements(frames: &mut Frames) {
     let sending = Sending { mail: true, pages: false, has_failed: false };
-    frames.add("sending", Message::Sending(sending));
+    frames.add("sending", PeerMessage::Sending(sending));
     let sending = Sending { mail: false, pages: false, has_failed: true };
-    frames.add("sending_failed", Message::Sending(sending));
+    frames.add("sending_failed", PeerMessage::Sending(sending));
 
     let invitation = OpenInvitation { key: key(50).public(), until_hour: 472_222 };
     let revocation = Revocation::sign(&key(1), invitation, &friends().id(), &Verifier::default());
-    frames.add("revoked", Message::Revoked(vec![revocation]));
+    frames.add("revoked", PeerMessage::Revoked(vec![revocation]));
 
-    frames.add("recoveries", Message::Recoveries(restart(11, &coin()).to_listed().to_toml()));
+    frames.add("recoveries", PeerMessage::Recoveries(restart(11, &coin()).to_listed().to_toml()));
 }
 
 fn add_spaces(frames: &mut Frames) {
-    let mut add = |name, message| frames.add(name, Message::Space(message));
+    let mut add = |name, message| frames.add(name, PeerMessage::Space(message));
     let request = 300;
     add("space_want_index", SpaceMessage::WantIndex { request });
     add("space_index", SpaceMessage::Index { request, index: 7 });
@@ -231,11 +231,11 @@ fn add_spaces(frames: &mut Frames) {
 }
 
 fn add_cold_keys(frames: &mut Frames) {
-    let mut add = |name, message| frames.add(name, Message::Cold(message));
+    let mut add = |name, message| frames.add(name, PeerMessage::Cold(message));
     add("cold_ask", ColdMessage::Ask(key(20).public()));
 
     for (name, role) in [("cold_order_board", Role::Board), ("cold_order_cold", Role::Cold)] {
-        let order = ColdOrder::sign(role, 2, [&key(20), &key(21)], &friends().id());
+        let order = KeyReplacement::sign(role, 2, [&key(20), &key(21)], &friends().id());
         add(name, ColdMessage::Order(Box::new(order)));
     }
 
@@ -261,7 +261,7 @@ fn add_cold_keys(frames: &mut Frames) {
 }
 
 fn add_relays(frames: &mut Frames) {
-    let mut add = |name, message| frames.add(name, Message::Relay(message));
+    let mut add = |name, message| frames.add(name, PeerMessage::Relay(message));
     let (member, ticket) = (key(2).public(), Ticket::from_bytes([7; 32]));
     add("relay_want", RelayMessage::Want { member });
     add("relay_offer", RelayMessage::Offer { member, ticket });
@@ -269,7 +269,7 @@ fn add_relays(frames: &mut Frames) {
 }
 
 fn add_outages(frames: &mut Frames) {
-    let mut add = |name, message| frames.add(name, Message::Outage(message));
+    let mut add = |name, message| frames.add(name, PeerMessage::Outage(message));
     add("outage_offer", OutageMessage::Offer(any_hash("log")));
     add("outage_want", OutageMessage::Want);
 
@@ -289,7 +289,7 @@ fn add_outages(frames: &mut Frames) {
 }
 
 fn add_joins(frames: &mut Frames) {
-    let mut add = |name, message| frames.add(name, Message::JoinProgress(message));
+    let mut add = |name, message| frames.add(name, PeerMessage::JoinProgress(message));
     add("join_ask", JoinMessage::Ask);
     add("join_declined", JoinMessage::Declined { invitation: key(50).public() });
 
@@ -318,37 +318,37 @@ fn add_joins(frames: &mut Frames) {
 }
 
 fn add_records(frames: &mut Frames) {
-    frames.add("reserve_nobody", Message::Reserve(Refused::Nobody));
-    frames.add("reserve_member", Message::Reserve(Refused::Member(key(2).public())));
-    frames.add("reserve_everybody", Message::Reserve(Refused::Everybody));
+    frames.add("reserve_nobody", PeerMessage::Reserve(RefusedAuthors::Nobody));
+    frames.add("reserve_member", PeerMessage::Reserve(RefusedAuthors::Member(key(2).public())));
+    frames.add("reserve_everybody", PeerMessage::Reserve(RefusedAuthors::Everybody));
 
     let record = Record { number: 300, topic: "notes".to_owned(), content: "hello".to_owned() };
     let tx = Tx::sign(Round(3), Body::Record(record), &key(1), &friends(), &Verifier::default());
-    frames.add("records", Message::Records(vec![tx]));
+    frames.add("records", PeerMessage::Records(vec![tx]));
 }
 
 /// The frames that the core passes on to its driver.
 fn add_driver_frames(frames: &mut Frames) {
-    frames.add("monitor", Message::Monitor(vec![7; 5]));
-    frames.add("line", Message::LineVerdicts(vec![8; 5]));
-    frames.add("mailbox", Message::Mailbox("https://example.org".to_owned()));
-    frames.add("mailbox_none", Message::Mailbox(String::new()));
+    frames.add("monitor", PeerMessage::Monitor(vec![7; 5]));
+    frames.add("line", PeerMessage::LineVerdicts(vec![8; 5]));
+    frames.add("mailbox", PeerMessage::Mailbox("https://example.org".to_owned()));
+    frames.add("mailbox_none", PeerMessage::Mailbox(String::new()));
 
     let contact = Contact::parse("mailto:anna@example.org").unwrap();
     let preferences = AlertPreferences::new(Some(contact), Some("Europe/Berlin".to_owned()));
-    let wishes = OwnerWishes { preferences, board_name: Some("attic".to_owned()) };
-    for (names, wishes) in [
-        (["preferences", "board_name"], wishes),
-        (["preferences_none", "board_name_none"], OwnerWishes::default()),
+    let alert_settings = OwnerAlertSettings { preferences, board_name: Some("attic".to_owned()) };
+    for (names, alert_settings) in [
+        (["preferences", "board_name"], alert_settings),
+        (["preferences_none", "board_name_none"], OwnerAlertSettings::default()),
     ] {
-        let [preferences, board_name] = wishes.to_messages(true).try_into().unwrap();
+        let [preferences, board_name] = alert_settings.to_messages(true).try_into().unwrap();
         frames.add(names[0], preferences);
         frames.add(names[1], board_name);
     }
 }
 
 fn add_delegations(frames: &mut Frames) {
-    let mut add = |name, message| frames.add(name, Message::Delegation(message));
+    let mut add = |name, message| frames.add(name, PeerMessage::Delegation(message));
     let contact = Contact::parse("mailto:anna@example.org").unwrap();
     let notice = AlertTopic::Notice { id: "0123456789abcdef".to_owned() };
     let trouble = AlertTopic::Board { code: "not_heard".to_owned(), since: Timestamp(7_000) };
@@ -365,7 +365,7 @@ fn add_delegations(frames: &mut Frames) {
 }
 
 fn add_readings(frames: &mut Frames) {
-    let mut add = |name, message| frames.add(name, Message::Reading(message));
+    let mut add = |name, message| frames.add(name, PeerMessage::Reading(message));
     add("reading_subscribe", ReadingMessage::Subscribe);
 
     let (digest, block) = (any_hash("registry"), Some(any_hash("block")));
@@ -378,14 +378,14 @@ fn add_readings(frames: &mut Frames) {
 }
 
 fn add_restarts(frames: &mut Frames) {
-    let mut add = |name, message| frames.add(name, Message::Restart(message));
+    let mut add = |name, message| frames.add(name, PeerMessage::Restart(message));
     add("restart_have", RestartMessage::Have(vec![any_hash("restart")]));
     add("restart_want", RestartMessage::Want(any_hash("restart")));
     add("restart", RestartMessage::Restart(Box::new(restart(11, &coin()))));
 }
 
 fn add_inquiries(frames: &mut Frames) {
-    let mut add = |name, message| frames.add(name, Message::Inquiry(message));
+    let mut add = |name, message| frames.add(name, PeerMessage::Inquiry(message));
     let question = Question { owner: Some(PowAddress([5; 28])), ip: Some([203, 0, 113, 1].into()) };
     add("inquiry_ask", InquiryMessage::Ask(question));
     add(
@@ -418,8 +418,8 @@ fn add_inquiries(frames: &mut Frames) {
     }
 
     for (name, kind) in [
-        ("inquiry_refused_register", OrderKind::Register),
-        ("inquiry_refused_unregister", OrderKind::Unregister),
+        ("inquiry_refused_register", RegistryRequestKind::Register),
+        ("inquiry_refused_unregister", RegistryRequestKind::Unregister),
     ] {
         let [sender, data, code] = ["sender", "data", "code"].map(str::to_owned);
         let refusal = Some(RefusedRow { height: 773_860, kind, sender, data, code, missing: -300 });
@@ -483,7 +483,7 @@ fn frames_of_every_later_kind_keep_their_bytes() {
     add_trust_lists(&mut frames);
 
     // `frames.json` has the kinds 99 to 101.
-    let is_known = |kind: &u8| !Message::is_skipped(*kind);
+    let is_known = |kind: &u8| !PeerMessage::is_skipped(*kind);
     let known = (KIND_LATER..=u8::MAX).filter(is_known).filter(|it| !(99..=101).contains(it));
     assert_eq!(frames.kinds, known.collect(), "a kind without golden bytes");
     compare(EXTENSIONS, "frames", &json!(frames.bytes));
@@ -492,8 +492,8 @@ fn frames_of_every_later_kind_keep_their_bytes() {
 #[test]
 fn node_that_starts_over_keeps_its_frame() {
     let frame = b"\x71\x00\x00\x00\x0e\x0dstarting over";
-    assert_eq!(Message::StartingOver.to_frame(), frame);
-    assert_eq!(Message::from_frame(frame), Some(Message::StartingOver));
+    assert_eq!(PeerMessage::StartingOver.to_frame(), frame);
+    assert_eq!(PeerMessage::from_frame(frame), Some(PeerMessage::StartingOver));
 }
 
 #[test]

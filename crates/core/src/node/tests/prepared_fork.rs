@@ -48,16 +48,16 @@ impl Fixture {
     }
 
     /// Delivers a founder's message to the node, and returns what the node sends to that founder.
-    fn say(&mut self, founder: u8, message: Message) -> Vec<Message> {
+    fn say(&mut self, founder: u8, message: PeerMessage) -> Vec<PeerMessage> {
         let bytes = u32::try_from(message.to_frame().len()).expect("short");
         let (peer, message) = (PeerId(founder.into()), Rc::new(message));
         self.handle(founder, Input::Received { peer, message, bytes })
     }
 
-    fn handle(&mut self, founder: u8, event: Input) -> Vec<Message> {
+    fn handle(&mut self, founder: u8, event: Input) -> Vec<PeerMessage> {
         let mut heard = Vec::new();
-        for effect in self.node.step(self.now, event, Vec::new(), &self.disk) {
-            match effect {
+        for output in self.node.step(self.now, event, Vec::new(), &self.disk) {
+            match output {
                 Output::Guard(record) => {
                     let admitted = self.disk.signed.admit(record);
                     self.disk.signed = admitted.expect("nothing is signed twice");
@@ -90,7 +90,7 @@ impl Fixture {
         let peer = PeerId(founder.into());
         self.handle(founder, Input::Connected { peer, endpoint, dialled: false, channel });
         let hello = self.builder.hello(&fixture::key(founder), channel, false);
-        self.say(founder, Message::Hello(hello));
+        self.say(founder, PeerMessage::Hello(hello));
     }
 
     /// Makes a prepare quorum for this block, in the first view of the first seal.
@@ -145,7 +145,10 @@ impl Fixture {
             self.now.wall = start.plus(SLOT_MS / 2);
             self.now.mono = self.now.mono.plus(100);
             for block in chains.iter().filter_map(|chain| chain.get(number)) {
-                self.say(4, Message::NewBlock { header: block.header.clone(), ids: Vec::new() });
+                self.say(
+                    4,
+                    PeerMessage::NewBlock { header: block.header.clone(), ids: Vec::new() },
+                );
             }
         }
     }
@@ -182,9 +185,13 @@ impl Fixture {
     /// Founder 4 shows the prepare quorum of the fork's last block, and answers the node's
     /// questions about the fork for half a minute. `twist` may change each answer. Returns whether
     /// the node has the whole fork then.
-    fn offer(&mut self, fork: &[Block], mut twist: impl FnMut(Message) -> Option<Message>) -> bool {
+    fn offer(
+        &mut self,
+        fork: &[Block],
+        mut twist: impl FnMut(PeerMessage) -> Option<PeerMessage>,
+    ) -> bool {
         let quorum = self.prepared(fork.last().expect("a fork has blocks"));
-        let mut heard = VecDeque::from(self.say(4, Message::Prepared(Box::new(quorum))));
+        let mut heard = VecDeque::from(self.say(4, PeerMessage::Prepared(Box::new(quorum))));
         for _ in 0..300 {
             if let Some(answer) = heard.pop_front().and_then(|it| twist(answer(fork, &it)?)) {
                 heard.extend(self.say(4, answer));
@@ -202,16 +209,16 @@ fn end(blocks: &[Block]) -> Point {
 
 /// Plays an honest peer that has the blocks in `fork`: returns its reply to a request for their
 /// headers or bodies. Returns `None` for other messages, and for blocks that are not in `fork`.
-fn answer(fork: &[Block], question: &Message) -> Option<Message> {
+fn answer(fork: &[Block], question: &PeerMessage) -> Option<PeerMessage> {
     let position = |point: &Point| fork.iter().position(|block| block.header.point() == *point);
-    if let Message::WantAncestors { request, of } = question {
+    if let PeerMessage::WantAncestors { request, of } = question {
         let branch = fork[..=position(of)?].rchunks(ANCESTORS_MAX).next()?;
         let headers = branch.iter().map(|block| block.header.clone()).collect();
-        return Some(Message::Headers { request: *request, headers });
+        return Some(PeerMessage::Headers { request: *request, headers });
     }
-    let Message::WantBodies { request, points } = question else { return None };
+    let PeerMessage::WantBodies { request, points } = question else { return None };
     position(points.first()?)?;
-    Some(Message::Bodies { request: *request, bodies: vec![Vec::new(); points.len()] })
+    Some(PeerMessage::Bodies { request: *request, bodies: vec![Vec::new(); points.len()] })
 }
 
 /// If two voters are locked on the last block of a long fork, sealing stops unless the third can
@@ -249,11 +256,11 @@ fn prepared_block_is_asked_for_again_after_silence_and_after_gone() {
     let fork = test.miss_a_fork(3);
     let mut answers = 0;
     assert!(test.offer(&fork, |answer| {
-        let Message::Headers { request, .. } = answer else { return Some(answer) };
+        let PeerMessage::Headers { request, .. } = answer else { return Some(answer) };
         answers += 1;
         match answers {
             1 => None,
-            2 => Some(Message::Gone { request }),
+            2 => Some(PeerMessage::Gone { request }),
             _ => Some(answer),
         }
     }));
@@ -275,9 +282,9 @@ fn headers_that_do_not_lead_to_the_prepared_block_are_refused() {
             _ => fork.clone(),
         };
         assert!(!test.offer(&fork, |answer| {
-            let Message::Headers { request, .. } = answer else { return Some(answer) };
+            let PeerMessage::Headers { request, .. } = answer else { return Some(answer) };
             let headers = blocks.iter().map(|block| block.header.clone()).collect();
-            Some(Message::Headers { request, headers })
+            Some(PeerMessage::Headers { request, headers })
         }));
         assert_eq!(test.closed, [ByeReason::Invalid], "lie {lie}");
         assert!(!test.node.replica.chain().knows(&end(&other), &test.disk));
@@ -292,7 +299,7 @@ fn fork_that_we_have_left_is_given_to_members_that_ask_for_it() {
     test.announce(&[&better, &fork]);
     assert_eq!(test.node.replica.chain().tip().point, end(&better));
 
-    let question = Message::WantAncestors { request: 7, of: end(&fork) };
+    let question = PeerMessage::WantAncestors { request: 7, of: end(&fork) };
     let expected = answer(&fork, &question).expect("the fork has that block");
     assert!(test.say(4, question.clone()).contains(&expected));
     let stranger = 9;
@@ -300,6 +307,6 @@ fn fork_that_we_have_left_is_given_to_members_that_ask_for_it() {
     assert!(!test.say(stranger, question).contains(&expected));
 
     let of = end(&test.chain(&slots[..1], 3));
-    let heard = test.say(4, Message::WantAncestors { request: 8, of });
-    assert!(heard.contains(&Message::Gone { request: 8 }), "{heard:?}");
+    let heard = test.say(4, PeerMessage::WantAncestors { request: 8, of });
+    assert!(heard.contains(&PeerMessage::Gone { request: 8 }), "{heard:?}");
 }

@@ -1,7 +1,7 @@
 //! Tests how whole nodes seal rounds, also when a voter is absent or crashes.
 
 use super::*;
-use crate::contract::event::Fault;
+use crate::contract::event::Blame;
 
 #[test]
 fn round_is_sealed_in_its_seal_slot() {
@@ -41,7 +41,7 @@ fn status_names_the_voters_that_sealing_waits_for() {
     let mut world = World::of_coin(2);
     world.run_until(6 * SLOT_MS);
     world.down = Some(1);
-    world.deliver(0, Input::Disconnected { peer: PeerId(1), fault: Fault::None });
+    world.deliver(0, Input::Disconnected { peer: PeerId(1), fault: Blame::None });
     let seal = |world: &World| world.nodes[0].status(world.now()).seal;
     assert_eq!((seal(&world).index, seal(&world).age_rounds), (1, Some(1)));
     assert_eq!(seal(&world).open, None, "nothing is to be sealed");
@@ -59,7 +59,7 @@ fn status_names_the_voters_that_sealing_waits_for() {
 
     world.down = None;
     for node in [0, 1] {
-        world.deliver(node, Input::Disconnected { peer: PeerId(1), fault: Fault::None });
+        world.deliver(node, Input::Disconnected { peer: PeerId(1), fault: Blame::None });
     }
     world.run_until(18 * SLOT_MS);
     let seal = seal(&world);
@@ -72,13 +72,13 @@ fn status_names_the_voters_that_sealing_waits_for() {
 fn status_names_a_voter_that_dies_between_two_of_its_votes() {
     for vote in 1..=3 {
         let mut world = World::new(2);
-        world.death = Some(Death { vote, effects: 0 });
+        world.death = Some(Death { vote, outputs: 0 });
         let is_dead_after = |slots: &u64| {
             world.run_until(slots * SLOT_MS);
             world.down == Some(0)
         };
         let slots = [6, 12].into_iter().find(is_dead_after).expect("two seals have three votes");
-        world.deliver(1, Input::Disconnected { peer: PeerId(1), fault: Fault::None });
+        world.deliver(1, Input::Disconnected { peer: PeerId(1), fault: Blame::None });
         world.run_until((slots + 2) * SLOT_MS);
         let open = world.nodes[1].status(world.now()).seal.open.expect("it cannot seal alone");
         let dead = world.network.address_of(&fixture::key(1).public()).to_string();
@@ -97,7 +97,7 @@ fn view_without_its_proposer_fails_and_the_next_one_is_reported() {
     assert_eq!(world.entered, [], "each proposer was there");
 
     world.down = Some(1);
-    world.deliver(0, Input::Disconnected { peer: PeerId(1), fault: Fault::None });
+    world.deliver(0, Input::Disconnected { peer: PeerId(1), fault: Blame::None });
     world.run_until(12 * 6 * SLOT_MS);
     let seal = world.nodes[0].status(world.now()).seal;
     assert!(seal.index >= 10 && seal.age_rounds <= Some(2), "it seals alone: {seal:?}");
@@ -111,13 +111,13 @@ fn view_without_its_proposer_fails_and_the_next_one_is_reported() {
     }
 }
 
-/// Crashes node 0 after `effects` effects of its `vote`-th vote, restarts it, and checks that it
+/// Crashes node 0 after `outputs` outputs of its `vote`-th vote, restarts it, and checks that it
 /// never votes twice. Returns false if that crash point was never reached.
-fn dies_voting(is_coin: bool, vote: usize, effects: usize, away_ms: u64) -> bool {
+fn dies_voting(is_coin: bool, vote: usize, outputs: usize, away_ms: u64) -> bool {
     let (mut world, voting_ms) =
         if is_coin { (World::of_coin(2), 5 * SLOT_MS) } else { (World::new(2), 6 * SLOT_MS) };
     world.run_until(voting_ms - 100);
-    world.death = Some(Death { vote, effects });
+    world.death = Some(Death { vote, outputs });
     world.run_until(voting_ms + 400);
     if world.down.is_none() {
         return false;
@@ -125,10 +125,10 @@ fn dies_voting(is_coin: bool, vote: usize, effects: usize, away_ms: u64) -> bool
     world.run_until(voting_ms + away_ms);
     world.down = None;
     world.nodes[0] = world.open(0);
-    world.deliver(1, Input::Disconnected { peer: PeerId(1), fault: Fault::None });
+    world.deliver(1, Input::Disconnected { peer: PeerId(1), fault: Blame::None });
     world.run_until(voting_ms + away_ms + 2 * 6 * SLOT_MS);
 
-    let case = format!("coin: {is_coin}, vote {vote}, {effects} effects, back after {away_ms} ms");
+    let case = format!("coin: {is_coin}, vote {vote}, {outputs} effects, back after {away_ms} ms");
     for (position, values) in &world.voted {
         assert_eq!(values.len(), 1, "{case}: two votes for {position:?}: {values:?}");
     }
@@ -146,7 +146,7 @@ fn crash_after_any_effect_of_voting_leads_to_no_second_vote() {
         let mut votes = 0;
         while dies_voting(is_coin, votes + 1, 0, away_ms) {
             votes += 1;
-            let dies_after = |effects: &usize| dies_voting(is_coin, votes, *effects, away_ms);
+            let dies_after = |outputs: &usize| dies_voting(is_coin, votes, *outputs, away_ms);
             assert!((1..).take_while(dies_after).count() >= 2);
         }
         assert!(votes >= 2, "it prepares and commits at least");

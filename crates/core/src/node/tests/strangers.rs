@@ -10,7 +10,7 @@ use crate::types::clock::{Height, Slot};
 use crate::types::message::inquiry::{InquiryMessage, Question};
 use crate::types::message::reading::ReadingMessage;
 use crate::types::message::restart::RestartMessage;
-use crate::types::message::{Message, Tip, body_max};
+use crate::types::message::{PeerMessage, Tip, body_max};
 use crate::types::seal::Seal;
 use reader::{ROUND, Reader, input_of};
 
@@ -27,20 +27,20 @@ const RESTART: u8 = 111;
 const INQUIRY: u8 = 112;
 
 fn subscribe() -> Vec<u8> {
-    Message::Reading(ReadingMessage::Subscribe).to_frame()
+    PeerMessage::Reading(ReadingMessage::Subscribe).to_frame()
 }
 
 fn want_registry(reader: &Reader) -> Vec<u8> {
-    Message::Reading(ReadingMessage::WantRegistry(reader.registry)).to_frame()
+    PeerMessage::Reading(ReadingMessage::WantRegistry(reader.registry)).to_frame()
 }
 
 fn restart_frame(message: RestartMessage) -> Vec<u8> {
-    Message::Restart(message).to_frame()
+    PeerMessage::Restart(message).to_frame()
 }
 
 fn tip_at(checkpoint: &Checkpoint) -> Vec<u8> {
     let (point, round, seal) = (checkpoint.point(), checkpoint.round, checkpoint.seal());
-    Message::Tip(Tip { point, round, slot: Slot(0), weight: 1, seal, forger: None }).to_frame()
+    PeerMessage::Tip(Tip { point, round, slot: Slot(0), weight: 1, seal, forger: None }).to_frame()
 }
 
 /// A seal of the founders that follows `before`.
@@ -89,7 +89,7 @@ fn samples(kind: u8) -> Vec<Vec<u8>> {
 /// The kinds come from the decoder, so a new one is tested as soon as it can be received.
 #[test]
 fn no_kind_of_frame_causes_work_while_the_budget_is_used_up() {
-    let is_known = |kind: &u8| body_max(*kind).is_ok() && !Message::is_skipped(*kind);
+    let is_known = |kind: &u8| body_max(*kind).is_ok() && !PeerMessage::is_skipped(*kind);
     let (mut reader, strangers) = with_strangers(1_000, 24);
     strangers.iter().for_each(|peer| reader.receive(*peer, &want_registry(&reader)));
     let before = (reader.bytes_sent, reader.checks());
@@ -113,7 +113,7 @@ fn strangers_that_ask_for_the_registry_share_one_budget() {
     flood(&mut reader, &strangers, &frames, SECONDS);
     println!("registries: {} bytes in {SECONDS} s", reader.bytes_sent);
     assert!((SECONDS..SECONDS + 2).contains(&(reader.bytes_sent / BYTES_PER_SECOND)));
-    reader.receive(strangers[0], &Message::Ping { nonce: 1 }.to_frame());
+    reader.receive(strangers[0], &PeerMessage::Ping { nonce: 1 }.to_frame());
     assert_eq!(reader.count(strangers[0], PONG), 1, "a ping overtakes what waits");
 }
 
@@ -141,8 +141,10 @@ fn strangers_that_reconnect_to_send_forged_seals_share_one_budget() {
         let peer = reader.connect(false);
         reader.receive(peer, &tip_at(&seal.certificate.checkpoint));
         if let Some((asked, request)) = reader.seal_request.take() {
-            reader
-                .receive(asked, &Message::Seals { request, seals: vec![seal.clone()] }.to_frame());
+            reader.receive(
+                asked,
+                &PeerMessage::Seals { request, seals: vec![seal.clone()] }.to_frame(),
+            );
         }
         reader.wait(50);
     }
@@ -172,7 +174,7 @@ fn greeting_of_a_stranger_does_not_grow_with_the_mempool() {
 #[test]
 fn reader_answers_200_unregistered_boards_on_their_first_visit() {
     let mut reader = Reader::new(200);
-    let ask = Message::Inquiry(InquiryMessage::Ask(Question::default())).to_frame();
+    let ask = PeerMessage::Inquiry(InquiryMessage::Ask(Question::default())).to_frame();
     for _ in 0..200 {
         let board = reader.connect(false);
         reader.receive(board, &subscribe());
@@ -192,7 +194,7 @@ fn board_that_was_off_gets_a_restart_before_the_seals_during_a_flood() {
     let board = reader.connect(false);
     reader.sent.insert(board, Vec::new());
     reader.receive(board, &restart_frame(RestartMessage::Want(restart.checkpoint.id())));
-    reader.receive(board, &Message::WantSeals { request: 1, after: 0 }.to_frame());
+    reader.receive(board, &PeerMessage::WantSeals { request: 1, after: 0 }.to_frame());
     reader.receive(board, &subscribe());
     reader.wait(250);
     assert_eq!(reader.sent[&board], [RESTART, SEALS, READING]);
@@ -211,7 +213,7 @@ fn flooded_board_takes_a_restart_and_the_next_seal_from_a_stranger() {
         board.receive(peer, &tip_at(&seal.certificate.checkpoint));
         board.wait(wait_ms);
         let (_, request) = board.seal_request.expect("the tip shows a newer seal");
-        board.receive(peer, &Message::Seals { request, seals: vec![seal] }.to_frame());
+        board.receive(peer, &PeerMessage::Seals { request, seals: vec![seal] }.to_frame());
         board.wait(wait_ms);
         assert_eq!(board.node.replica.blocks.certificates().last().index, 2);
     }

@@ -9,7 +9,7 @@ use std::net::IpAddr;
 
 use super::dialler::{Connections, DialOutcome, Target};
 use super::{Peer, Peers};
-use crate::contract::discovery::DialFailure;
+use crate::contract::discovery::DialError;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::status::{TriedHost, UnreachedMember};
@@ -186,7 +186,7 @@ impl Peers {
         &mut self,
         ctx: &mut EventContext,
         endpoint: Endpoint,
-        why: DialFailure,
+        why: DialError,
     ) {
         self.next_tick_at = Monotonic(0);
         if self.probes.is_probing(&endpoint) {
@@ -196,7 +196,7 @@ impl Peers {
             self.failed_dial_count += 1;
             let outcome = DialOutcome::Failed(why);
             self.dialler.on_dial_ended(endpoint, outcome, now, None, &mut self.rng);
-            if why == DialFailure::Handshake {
+            if why == DialError::Handshake {
                 self.on_too_slow(now, Some(endpoint));
             }
         }

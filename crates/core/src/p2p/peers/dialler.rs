@@ -50,7 +50,7 @@ use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
 use super::Peer;
-use crate::contract::discovery::DialFailure;
+use crate::contract::discovery::DialError;
 use crate::contract::event::{Outbox, Output, PeerId};
 use crate::contract::status::TriedHost;
 use crate::types::clock::{Monotonic, Timestamp};
@@ -348,7 +348,7 @@ impl Dialler {
         rng: &mut Rng,
     ) {
         self.attempts.entry(endpoint).or_default().end(now, outcome, ready, rng);
-        if matches!(outcome, DialOutcome::Failed(DialFailure::NoRoute | DialFailure::Busy)) {
+        if matches!(outcome, DialOutcome::Failed(DialError::NoRoute | DialError::Busy)) {
             self.quotas.refund(endpoint, |_| true);
         }
     }
@@ -482,7 +482,7 @@ impl Dialler {
     pub(crate) fn has_met_incompatible(&self) -> bool {
         self.attempts
             .values()
-            .any(|attempt| attempt.outcome == Some(DialOutcome::Failed(DialFailure::Incompatible)))
+            .any(|attempt| attempt.outcome == Some(DialOutcome::Failed(DialError::Incompatible)))
     }
 
     /// Says for each host why we are not connected there. `expected` is the member that should

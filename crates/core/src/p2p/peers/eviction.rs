@@ -6,7 +6,7 @@
 //!
 //! 1. Connections that we want to keep stay as long as there are others. Which these are depends on
 //!    what is known of the peer; before it has proven its identity that is its address alone, see
-//!    [`before_identity`].
+//!    [`choose_evicted_stranger`].
 //! 2. Of the others, one from the subnet (/24 or /56) with most connections goes: addresses next to
 //!    each other are cheap to rent together.
 //! 3. Of those, the oldest goes: an honest peer is through with this stage within a round trip or
@@ -20,7 +20,7 @@ use std::rc::Rc;
 use crate::types::endpoint::subnet;
 
 /// How many masternodes are registered at each address.
-pub type MemberAddresses = Rc<BTreeMap<IpAddr, usize>>;
+pub type MemberIps = Rc<BTreeMap<IpAddr, usize>>;
 
 /// Chooses the connection to evict. `connections` are given oldest first, each with its IP address
 /// and how much we prefer to keep it.
@@ -42,9 +42,9 @@ pub(crate) fn choose_evicted<T: Copy, K: Copy + Ord>(connections: &[(T, IpAddr, 
 /// A masternode usually connects from its registered address, which nobody else can use over TCP.
 /// So the newest connections from each such address are kept, as many as there are masternodes at
 /// it. Masternodes that connect from elsewhere compete with strangers.
-pub fn before_identity<T: Copy>(
+pub fn choose_evicted_stranger<T: Copy>(
     connections: impl DoubleEndedIterator<Item = (T, IpAddr)>,
-    members: &MemberAddresses,
+    members: &MemberIps,
 ) -> Option<T> {
     let mut newer: BTreeMap<IpAddr, usize> = BTreeMap::new();
     let newest_first = connections.rev().map(|(id, ip)| {
@@ -61,7 +61,7 @@ pub fn before_identity<T: Copy>(
 mod tests {
     use super::*;
 
-    fn members(list: &[[u8; 4]]) -> MemberAddresses {
+    fn members(list: &[[u8; 4]]) -> MemberIps {
         let mut members = BTreeMap::new();
         for ip in list {
             *members.entry(IpAddr::from(*ip)).or_default() += 1;
@@ -71,14 +71,14 @@ mod tests {
 
     fn evicted(connections: &[[u8; 4]], registered: &[[u8; 4]]) -> Option<usize> {
         let connections = connections.iter().enumerate().map(|(id, ip)| (id, IpAddr::from(*ip)));
-        before_identity(connections, &members(registered))
+        choose_evicted_stranger(connections, &members(registered))
     }
 
     #[test]
     fn addresses_in_one_56_count_together() {
         let ips = ["2001:db8:0:100::1", "2001:db8:0:200::1", "2001:db8:0:2ff::2"];
         let connections = ips.iter().map(|ip| ip.parse().unwrap()).enumerate();
-        assert_eq!(before_identity(connections, &members(&[])), Some(1));
+        assert_eq!(choose_evicted_stranger(connections, &members(&[])), Some(1));
     }
 
     #[test]

@@ -40,7 +40,7 @@ use crate::types::endpoint::Endpoint;
 use crate::types::hash::{Hash, hash};
 use crate::types::key::PublicKey;
 use crate::types::message::relay::{FULL_MESH_MEMBERS_MAX, RelayMessage, Ticket};
-use crate::types::message::{ByeReason, Message};
+use crate::types::message::{ByeReason, PeerMessage};
 use crate::types::network::Source;
 
 /// How long a member may be missing until the one with the lower key asks a relay. The other one
@@ -292,7 +292,7 @@ impl Peers {
                 untold.push(peer.id);
             }
         }
-        ctx.out.broadcast(untold, Message::Relay(RelayMessage::Port { is_open }));
+        ctx.out.broadcast(untold, PeerMessage::Relay(RelayMessage::Port { is_open }));
     }
 
     /// The members that are connected directly, and have not said that their ports are closed.
@@ -329,7 +329,7 @@ impl Peers {
 
             if retry.ask_at <= now {
                 let relay = relays[retry.request_count % relays.len()];
-                ctx.out.broadcast(vec![relay], Message::Relay(RelayMessage::Want { member }));
+                ctx.out.broadcast(vec![relay], PeerMessage::Relay(RelayMessage::Want { member }));
                 retry.request_count += 1;
                 // The wait doubles each time that all relays have been asked.
                 let turns = (retry.request_count / relays.len()).min(16);
@@ -376,7 +376,7 @@ impl Peers {
         ctx.out.push(Output::OpenRelay { ticket, pair });
         for (to, member) in [(from, member), (other, asker)] {
             let offer = RelayMessage::Offer { member, ticket };
-            ctx.out.broadcast(vec![to], Message::Relay(offer));
+            ctx.out.broadcast(vec![to], PeerMessage::Relay(offer));
         }
     }
 

@@ -40,7 +40,7 @@ mod tests {
     use crate::contract::event::PeerId;
     use crate::fixture::{self, ChainBuilder, Disk};
     use crate::types::hash::Hash;
-    use crate::types::message::{ByeReason, Hello, Message};
+    use crate::types::message::{ByeReason, Hello, PeerMessage};
     use crate::types::version::OLDEST_PEER;
 
     const MEMBER: u8 = 2;
@@ -61,7 +61,7 @@ mod tests {
 
             // An old release would ban us for a reason that it does not know.
             let goodbye = fixture::sent(&mut ctx).pop();
-            assert_eq!(goodbye, Some((peer, Message::Bye(ByeReason::Protocol))));
+            assert_eq!(goodbye, Some((peer, PeerMessage::Bye(ByeReason::Protocol))));
         }
 
         let listed = Vec::from_iter(peers.outdated_members(Monotonic(0)));

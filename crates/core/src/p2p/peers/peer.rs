@@ -235,7 +235,7 @@ impl Peer {
     }
 
     /// Records that the peer holds this block.
-    pub fn holds_block(&mut self, hash: BlockHash) {
+    pub fn mark_has_block(&mut self, hash: BlockHash) {
         if !self.known_blocks.contains(&hash) {
             self.known_blocks.push_back(hash);
             if self.known_blocks.len() > KNOWN_BLOCKS_MAX {

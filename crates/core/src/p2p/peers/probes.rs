@@ -8,13 +8,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Peers;
-use crate::contract::discovery::DialFailure;
+use crate::contract::discovery::DialError;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::types::clock::Monotonic;
 use crate::types::endpoint::{Endpoint, Family};
 use crate::types::key::PublicKey;
-use crate::types::message::{ByeReason, Hello, Message};
+use crate::types::message::{ByeReason, Hello, PeerMessage};
 use crate::types::peer_record::{AddressMessage, PortState};
 
 /// The most probes under way. They must leave room for our own dials.
@@ -105,12 +105,12 @@ impl Peers {
         &mut self,
         ctx: &mut EventContext,
         endpoint: Endpoint,
-        why: DialFailure,
+        why: DialError,
     ) {
         let found = match why {
-            DialFailure::Refused | DialFailure::Silent => Some(PortState::Closed),
-            DialFailure::Incompatible => Some(PortState::OtherNode),
-            DialFailure::NoRoute | DialFailure::Busy | DialFailure::Handshake => None,
+            DialError::Refused | DialError::Silent => Some(PortState::Closed),
+            DialError::Incompatible => Some(PortState::OtherNode),
+            DialError::NoRoute | DialError::Busy | DialError::Handshake => None,
         };
         self.end_probe(ctx, endpoint, |_| found);
     }
@@ -127,7 +127,8 @@ impl Peers {
             if let Some(asker) = self.member(&key)
                 && let Some(found) = found(&key)
             {
-                ctx.out.send(asker, Message::Addresses(AddressMessage::Probed(endpoint, found)));
+                ctx.out
+                    .send(asker, PeerMessage::Addresses(AddressMessage::Probed(endpoint, found)));
             }
         }
     }
@@ -148,8 +149,8 @@ mod tests {
             peers.start_port_probe(&mut ctx, PeerId(member.into()), endpoint(9));
         }
         fixture::sent(&mut ctx);
-        peers.on_dial_failed(&mut ctx, endpoint(9), DialFailure::Silent);
-        let closed = Message::Addresses(AddressMessage::Probed(endpoint(9), PortState::Closed));
+        peers.on_dial_failed(&mut ctx, endpoint(9), DialError::Silent);
+        let closed = PeerMessage::Addresses(AddressMessage::Probed(endpoint(9), PortState::Closed));
         assert_eq!(fixture::sent(&mut ctx), [(PeerId(2), closed.clone()), (PeerId(3), closed)]);
     }
 }

@@ -1,7 +1,7 @@
 //! Who may stay connected, for how long, and whom we dial when.
 
-use crate::contract::discovery::DialFailure;
-use crate::contract::event::{Fault, Output, PeerId};
+use crate::contract::discovery::DialError;
+use crate::contract::event::{Blame, Output, PeerId};
 use crate::contract::event_context::EventContext;
 use crate::contract::limits::Limits;
 use crate::contract::tables::Batch;
@@ -13,7 +13,7 @@ use crate::types::endpoint::Endpoint;
 use crate::types::hash::Hash;
 use crate::types::host_port::HostPort;
 use crate::types::key::SecretKey;
-use crate::types::message::{ByeReason, Hello, Message};
+use crate::types::message::{ByeReason, Hello, PeerMessage};
 use crate::types::rng::Rng;
 
 use super::{BAN_MS, Peer, Peers, PingTime, Target};
@@ -32,7 +32,7 @@ impl Fixture {
         Fixture { peers: builder.peers(), builder, disk: Disk::default() }
     }
 
-    /// Runs one event at the given time, and returns its effects.
+    /// Runs one event at the given time, and returns its outputs.
     fn at<T>(
         &mut self,
         ms: u64,
@@ -54,9 +54,9 @@ impl Fixture {
     }
 
     fn dialled(&mut self, ms: u64) -> Vec<Endpoint> {
-        let (_, effects) = self.at(ms, |_, peers, ctx| peers.tick(ctx));
-        let dials = effects.into_iter().filter_map(|effect| {
-            if let Output::Dial { endpoint } | Output::DialMember { endpoint } = effect {
+        let (_, outputs) = self.at(ms, |_, peers, ctx| peers.tick(ctx));
+        let dials = outputs.into_iter().filter_map(|output| {
+            if let Output::Dial { endpoint } | Output::DialMember { endpoint } = output {
                 Some(endpoint)
             } else {
                 None
@@ -156,7 +156,7 @@ fn connection_without_greeting_is_closed_at_its_deadline_or_at_another_message()
         peers.connected(ctx, PeerId(2), fixture::endpoint(2), false, Hash([1; 32]))
     });
     let closed = test.closed(20_001, |_, peers, ctx| {
-        assert!(!peers.spend(ctx, PeerId(2), &Message::Ping { nonce: 1 }, 6));
+        assert!(!peers.spend(ctx, PeerId(2), &PeerMessage::Ping { nonce: 1 }, 6));
     });
     assert_eq!(closed, [(2, ByeReason::Protocol)]);
     test.connect(30_000, 3, 4, false);
@@ -279,13 +279,12 @@ fn peer_is_pinged_at_once_and_again_and_closed_when_it_does_not_answer() {
         assert!(test.builder.connect(&mut test.peers, &mut ctx, id, number, false));
     }
     let now = ctx.now;
-    let pings: Vec<(PeerId, u64)> =
-        sent(&mut ctx)
-            .into_iter()
-            .filter_map(|(peer, message)| {
-                if let Message::Ping { nonce } = message { Some((peer, nonce)) } else { None }
-            })
-            .collect();
+    let pings: Vec<(PeerId, u64)> = sent(&mut ctx)
+        .into_iter()
+        .filter_map(|(peer, message)| {
+            if let PeerMessage::Ping { nonce } = message { Some((peer, nonce)) } else { None }
+        })
+        .collect();
     let [(PeerId(1), nonce), (PeerId(2), other)] = pings[..] else { panic!("{pings:?}") };
     test.peers.pong(now, PeerId(1), nonce, now.wall.0 + 7);
     test.peers.pong(now, PeerId(2), other.wrapping_add(1), now.wall.0);
@@ -305,7 +304,7 @@ fn peer_is_pinged_at_once_and_again_and_closed_when_it_does_not_answer() {
 fn budget_is_spent_by_frames_and_bytes_and_grows_again() {
     let mut test = Fixture::new(&[]);
     test.connect(0, 1, 2, false);
-    let ping = Message::Ping { nonce: 0 };
+    let ping = PeerMessage::Ping { nonce: 0 };
     let (count, _) = test
         .at(0, |_, peers, ctx| (0..).take_while(|_| peers.spend(ctx, PeerId(1), &ping, 6)).count());
     assert_eq!(count, 5_000);
@@ -332,7 +331,7 @@ fn budget_is_spent_by_frames_and_bytes_and_grows_again() {
 #[test]
 fn masternode_that_is_closed_and_comes_back_has_no_new_budget() {
     let mut test = Fixture::new(&[]);
-    let ping = Message::Ping { nonce: 0 };
+    let ping = PeerMessage::Ping { nonce: 0 };
     for (ms, id, most) in [(0, 1, 5_000), (500, 2, 500), (1_500, 3, 1_000), (60_000, 4, 5_000)] {
         test.connect(ms, id, 2, false);
         let (spent, _) = test.at(ms, |_, peers, ctx| {
@@ -365,7 +364,7 @@ fn banned_peer_is_refused_until_its_ban_is_over() {
     assert_eq!(test.dialled(100 + BAN_MS + 90_000), [fixture::endpoint(2)]);
     assert_eq!(test.peers.ban_count(), 0);
     test.connect(500_000, 3, 3, false);
-    test.at(500_001, |_, peers, ctx| peers.on_disconnected(ctx, PeerId(3), Fault::Malformed));
+    test.at(500_001, |_, peers, ctx| peers.on_disconnected(ctx, PeerId(3), Blame::Malformed));
     assert_eq!(test.connect(500_002, 4, 3, false), [(4, ByeReason::Banned)]);
 }
 
@@ -378,7 +377,7 @@ fn failed_dial_is_tried_again_with_growing_delay() {
     assert_eq!(test.dialled(ms), [fixture::endpoint(2)]);
     for failures in 0..30_u32 {
         test.at(ms, |_, peers, ctx| {
-            peers.on_dial_failed(ctx, fixture::endpoint(2), DialFailure::Silent)
+            peers.on_dial_failed(ctx, fixture::endpoint(2), DialError::Silent)
         });
         // No member is connected, so the wait ends at 10 s.
         let wait = 500_u64.saturating_mul(1 << failures.min(20)).min(10_000);
@@ -441,7 +440,7 @@ fn made_up_keys_do_not_push_a_masternode_out_of_the_ban_list() {
 fn stranger_has_a_tenth_of_the_budget() {
     let mut test = Fixture::new(&[]);
     test.connect(0, 1, 20, false);
-    let ping = Message::Ping { nonce: 0 };
+    let ping = PeerMessage::Ping { nonce: 0 };
     let spend = |peers: &mut Peers, ctx: &mut EventContext| {
         (0..).take_while(|_| peers.spend(ctx, PeerId(1), &ping, 6)).count()
     };
@@ -461,7 +460,7 @@ fn clock_counts_as_ahead_when_more_than_half_of_the_dial_list_say_so() {
         }
         let now = ctx.now;
         for (peer, message) in sent(&mut ctx) {
-            let Message::Ping { nonce } = message else { continue };
+            let PeerMessage::Ping { nonce } = message else { continue };
             // The last peer is not on the dial list, and always reports a wrong time.
             let lies = peer.0 < 2 + liars || peer.0 == 6;
             let clock = now.wall.0 - if lies { HOUR } else { 20_000 };
@@ -496,12 +495,12 @@ fn dial_that_leads_to_a_connected_member_ends_before_that_member_learns_who_we_a
     for we_dialled_first in [false, true] {
         let mut test = Fixture::new(&[]);
         test.connect(0, 1, 2, we_dialled_first);
-        let (_, effects) =
+        let (_, outputs) =
             test.at(1, |builder, peers, ctx| builder.connect(peers, ctx, 2, 2, true));
-        let bye = Message::Bye(ByeReason::Duplicate);
+        let bye = PeerMessage::Bye(ByeReason::Duplicate);
         let says_more =
             |it: &Output| matches!(it, Output::Send { message, .. } if **message != bye);
-        assert!(!effects.iter().any(says_more), "{effects:?}");
+        assert!(!outputs.iter().any(says_more), "{outputs:?}");
         assert_eq!(test.peers.member(&fixture::key(2).public()), Some(PeerId(1)));
     }
 }
@@ -551,7 +550,7 @@ fn clock_of_a_peer_has_no_say_until_it_is_set() {
         test.peers.tick(&mut ctx);
         let (now, clock) = (ctx.now, ctx.now.wall.0 - 3_600_000);
         for (peer, message) in sent(&mut ctx) {
-            let Message::Ping { nonce } = message else { continue };
+            let PeerMessage::Ping { nonce } = message else { continue };
             if !is_set {
                 test.peers.pong(now, peer, !nonce, clock);
             }
@@ -582,12 +581,12 @@ fn member_without_room_is_left_alone_for_a_while_and_is_missed_only_when_a_dial_
     assert_eq!(test.dialled(0), [fixture::endpoint(2)]);
     test.connect(1, 1, 2, true);
     test.peers.bye(PeerId(1), ByeReason::Full);
-    test.at(100, |_, peers, ctx| peers.on_disconnected(ctx, PeerId(1), Fault::None));
+    test.at(100, |_, peers, ctx| peers.on_disconnected(ctx, PeerId(1), Blame::None));
     assert!(test.peers.is_full(&key));
     assert_eq!(test.dialled(22_000), []);
     assert_eq!(test.dialled(38_000), [fixture::endpoint(2)]);
     test.at(38_001, |_, peers, ctx| {
-        peers.on_dial_failed(ctx, fixture::endpoint(2), DialFailure::Silent)
+        peers.on_dial_failed(ctx, fixture::endpoint(2), DialError::Silent)
     });
     assert!(!test.peers.is_full(&key));
 }

@@ -15,7 +15,7 @@ use crate::contract::event_context::EventContext;
 use crate::types::clock::Monotonic;
 use crate::types::key::PublicKey;
 use crate::types::message::compact::CompactMessage;
-use crate::types::message::{Hello, Message};
+use crate::types::message::{Hello, PeerMessage};
 
 impl Peers {
     /// All connections whose peers have proven their keys, with the visits.
@@ -37,7 +37,7 @@ impl Peers {
 
         if is_visit && let Some(peer) = self.peers.get_mut(&id) {
             peer.is_visit = true;
-            ctx.out.send(id, Message::Compact(CompactMessage::Visit));
+            ctx.out.send(id, PeerMessage::Compact(CompactMessage::Visit));
         }
     }
 

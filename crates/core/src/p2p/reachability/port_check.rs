@@ -17,7 +17,7 @@ use crate::p2p::peers::{Peer, Peers};
 use crate::types::clock::{Monotonic, Timestamp};
 use crate::types::endpoint::{Endpoint, Family, is_public, subnet};
 use crate::types::host_port::HostPort;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::peer_record::{AddressMessage, PortState};
 
 /// How many members are asked to probe our port in one check.
@@ -102,7 +102,7 @@ impl PortCheck {
         self.answers = probers.map(|peer| (peer.id, None)).collect();
         self.asked_at = ctx.now.mono;
         self.prober_cursor = self.prober_cursor.wrapping_add(PROBERS_PER_CHECK);
-        let request = Message::Addresses(AddressMessage::Probe(self.endpoint));
+        let request = PeerMessage::Addresses(AddressMessage::Probe(self.endpoint));
         ctx.out.broadcast(self.answers.keys().copied().collect(), request);
     }
 

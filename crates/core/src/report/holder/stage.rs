@@ -14,7 +14,7 @@ use crate::report::held_back::is_held_back;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered};
 use crate::types::clock::{Round, Timestamp, words};
 use crate::types::message::inquiry::{EndCause, Ending, Facts, RefusedRow};
-use crate::types::pow::{OrderKind, coins};
+use crate::types::pow::{RegistryRequestKind, coins};
 use crate::types::text::plain;
 
 /// Blocks take a newcomer's heartbeats from this many rounds after the seal that admits it (§6).
@@ -324,8 +324,8 @@ impl HolderInputs<'_> {
         };
 
         let what = match row.kind {
-            OrderKind::Register => "registration",
-            OrderKind::Unregister => "request to unregister",
+            RegistryRequestKind::Register => "registration",
+            RegistryRequestKind::Unregister => "request to unregister",
         };
 
         let sender = match &self.intended.owner {

@@ -60,7 +60,7 @@ fn answers_on(
         address: BOARD,
         status,
         seal: crate::rules::sealed::Anchor::genesis(network).seal,
-        counts: &KeptCounts::default(),
+        counts: &CachedCounts::default(),
         state: &SealedState { registry: registry.into(), ..genesis_state(network) },
         presence: &Presence::default(),
         is_back: &|_| false,

@@ -12,7 +12,7 @@ use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
 use crate::types::endpoint::{Endpoint, is_public};
 use crate::types::network::Network;
-use crate::types::pow::{COIN, Order, OrderKind, PowAddress, coins};
+use crate::types::pow::{COIN, PowAddress, RegistryRequest, RegistryRequestKind, coins};
 
 /// What a registration has in place of an IP and a port.
 const NO_ENDPOINT: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 0);
@@ -73,7 +73,10 @@ pub fn registration_fee(data: &str) -> i128 {
 }
 
 /// Reads a row that registers a node, as the registry of this network would.
-pub fn read_registration(order: &Order, network: &Network) -> Result<Registration, Verdict> {
+pub fn read_registration(
+    order: &RegistryRequest,
+    network: &Network,
+) -> Result<Registration, Verdict> {
     Registry::of(network).read_registration(order)
 }
 
@@ -128,7 +131,7 @@ impl HolderInputs<'_> {
 
         let transaction = RegisterTransaction {
             from,
-            operation: OrderKind::Register.operation().to_owned(),
+            operation: RegistryRequestKind::Register.operation().to_owned(),
             command: program.zip(data.as_ref()).map(|(program, data)| format!("{program} {data}")),
             data,
             ip,
@@ -186,7 +189,7 @@ impl HolderInputs<'_> {
     pub(super) fn leave_transaction(&self, entry: &Registered) -> Option<LeaveTransaction> {
         self.network.registers_by_operation().then(|| LeaveTransaction {
             from: self.text_of(&entry.owner),
-            operation: OrderKind::Unregister.operation().to_owned(),
+            operation: RegistryRequestKind::Unregister.operation().to_owned(),
             data: format!("{}:{}", entry.endpoint(), entry.address),
         })
     }

@@ -19,7 +19,7 @@ use crate::types::point::SealRef;
 
 /// What the holder's answers keep of their passes over all members.
 #[derive(Default)]
-pub(crate) struct KeptCounts {
+pub(crate) struct CachedCounts {
     turnout: Memo<Exceptions, Turnout>,
     /// The tickets of all members in a round.
     pub(super) tickets: Memo<(SealRef, Round), u64>,

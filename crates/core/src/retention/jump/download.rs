@@ -5,7 +5,7 @@ use crate::rules::proof::SignedSeal;
 use crate::rules::sealed::STATE_BYTES_MAX;
 use crate::types::clock::Height;
 use crate::types::message::past::{Base, PastQuestion};
-use crate::types::message::{Message, STATE_PART_BYTES};
+use crate::types::message::{PeerMessage, STATE_PART_BYTES};
 use crate::types::network::Network;
 
 /// The download of a base and its states from one peer.
@@ -28,12 +28,16 @@ impl BaseDownload {
     }
 
     /// The next request to send, or `None` when the download is complete.
-    pub(crate) fn next_request(&self, request: u32) -> Option<Message> {
+    pub(crate) fn next_request(&self, request: u32) -> Option<PeerMessage> {
         let Some(start) = &self.start else {
-            return Some(Message::WantPast { request, question: PastQuestion::Base });
+            return Some(PeerMessage::WantPast { request, question: PastQuestion::Base });
         };
         let part = u32::try_from(self.partial_state.len() / STATE_PART_BYTES).ok()?;
-        Some(Message::WantState { request, index: start.next_seal_lacking_state()?.index, part })
+        Some(PeerMessage::WantState {
+            request,
+            index: start.next_seal_lacking_state()?.index,
+            part,
+        })
     }
 
     /// Takes the base. False if it is of no use: wrong, or of a seal that is too far from the

@@ -1,7 +1,7 @@
 //! Stores the result of a jump in one atomic batch.
 
 use crate::contract::pruned::{self, Floor, MissingRecords, WriterFetchProgress};
-use crate::contract::tables::{self, Overlay, Reader, RowKind, Table};
+use crate::contract::tables::{self, DbView, Overlay, RowKind, Table};
 use crate::records::index::RecordIndex;
 use crate::retention::base::PendingSyncBase;
 use crate::retention::old_blocks;
@@ -25,7 +25,7 @@ impl VerifiedJump {
     /// The certificate that we trusted, if the new state contradicts the seal that we have adopted.
     pub(crate) fn conflicting_certificate(
         &self,
-        db: &dyn Reader,
+        db: &dyn DbView,
         adopted: &Anchor,
     ) -> Option<&Quorum> {
         let has_our_records = self.base.state().is_some_and(|state| {
@@ -72,7 +72,7 @@ impl VerifiedJump {
     /// history holds our old one, and completes the paths of all blocks below it.
     fn missing_records(
         &self,
-        db: &dyn Reader,
+        db: &dyn DbView,
         adopted: &Anchor,
         state: &SealedState,
         index: &RecordIndex,
@@ -107,7 +107,7 @@ fn delete_rows_from(db: &mut Overlay, table: Table, from: Vec<u8>) {
 /// A gap from our last block with records up to the adopted seal, or from the first block if we find
 /// none. The caller fills in how many records each writer has in all.
 fn gap_from_last_block_with_records(
-    db: &dyn Reader,
+    db: &dyn DbView,
     adopted: &Anchor,
     index: &RecordIndex,
 ) -> MissingRecords {
@@ -128,7 +128,7 @@ fn gap_from_last_block_with_records(
 }
 
 fn last_block_with_records(
-    db: &dyn Reader,
+    db: &dyn DbView,
     sealed: Height,
     index: &RecordIndex,
 ) -> Option<(Point, Vec<Tx>)> {

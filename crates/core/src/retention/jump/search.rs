@@ -37,7 +37,7 @@ pub(crate) enum SearchStep {
 
 /// Why a search has ended without a result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum SearchFailure {
+pub(crate) enum SeekError {
     /// The peer has nothing that follows from our root. It may be on another chain.
     Unconnected,
     /// The peer has sent a certificate that is invalid on every chain.
@@ -76,7 +76,7 @@ impl SealChainSearch {
         &mut self,
         link: SignedSeal,
         weight: Option<u64>,
-    ) -> Result<(), SearchFailure> {
+    ) -> Result<(), SeekError> {
         let Some((goal, probe)) = self.target_seal.as_ref().zip(self.bisection.as_mut()) else {
             self.weight = weight;
             // The link for the listed checkpoint may be the peer's newest seal, too.
@@ -86,7 +86,7 @@ impl SealChainSearch {
                     .required_checkpoint
                     .is_none_or(|listed| link.certificate.checkpoint.vouches_for(&listed));
                 if !is_goal || link.index() <= self.trusted.checkpoint.index {
-                    return Err(SearchFailure::Unconnected);
+                    return Err(SeekError::Unconnected);
                 }
                 self.target_seal = Some(link);
             }
@@ -97,7 +97,7 @@ impl SealChainSearch {
             self.link_being_verified = Some((link, 0));
             self.bisection = None;
         } else if !probe.try_next(link.index()) {
-            return Err(SearchFailure::Unconnected);
+            return Err(SeekError::Unconnected);
         }
         Ok(())
     }
@@ -108,7 +108,7 @@ impl SealChainSearch {
         ctx: &mut EventContext,
         network: &Network,
         verifier: &Verifier,
-    ) -> Result<SearchStep, SearchFailure> {
+    ) -> Result<SearchStep, SeekError> {
         while !self.is_complete {
             if self.link_being_verified.is_some() {
                 if !self.verify_next_link(ctx, network, verifier)? {
@@ -136,15 +136,14 @@ impl SealChainSearch {
         ctx: &mut EventContext,
         network: &Network,
         verifier: &Verifier,
-    ) -> Result<bool, SearchFailure> {
+    ) -> Result<bool, SeekError> {
         let Some((link, mut done)) = self.link_being_verified.take() else { return Ok(true) };
         if link.certificate.signatures.is_empty() {
             // Nobody has signed a checkpoint that the peer has from its network file or a restart.
-            return Err(SearchFailure::Unconnected);
+            return Err(SeekError::Unconnected);
         }
-        let electorate = link
-            .checked_electorate(&self.trusted, network)
-            .map_err(|_| SearchFailure::Unconnected)?;
+        let electorate =
+            link.checked_electorate(&self.trusted, network).map_err(|_| SeekError::Unconnected)?;
 
         let most = ctx.budget.left_for(SignatureConsumer::Certificates);
         let mut left = most;
@@ -159,8 +158,7 @@ impl SealChainSearch {
             )
         });
         ctx.budget.spend(most - left);
-        let is_verified =
-            verified.map_err(|_| SearchFailure::Invalid { checked_signatures: done })?;
+        let is_verified = verified.map_err(|_| SeekError::Invalid { checked_signatures: done })?;
         if !is_verified {
             self.link_being_verified = Some((link, done));
             return Ok(false);
@@ -169,7 +167,7 @@ impl SealChainSearch {
         self.trusted.advance(&link);
         self.verified_links.push(link);
         if self.verified_links.len() > LINKS_PER_PROOF_MAX {
-            return Err(SearchFailure::Unconnected);
+            return Err(SeekError::Unconnected);
         }
         // Without a target left, this link was the target. If it was that for a listed checkpoint,
         // the search goes on to the peer's newest seal.

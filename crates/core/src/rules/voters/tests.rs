@@ -1,7 +1,7 @@
 //! Who votes next on a coin's network, and how much weight is called missing.
 
 use super::*;
-use crate::rules::sealed::{Heard, genesis_state};
+use crate::rules::sealed::{SeenMember, genesis_state};
 use crate::types::clock::Round;
 use crate::types::network::Profile;
 use crate::types::pow::PowAddress;
@@ -41,7 +41,7 @@ fn elect(network: &Network, groups: &[Group]) -> (Vec<u8>, Option<u64>) {
             Registered { address, name: None, ip, port, weight, owner, reward: owner, since: 1 };
         state.registry.extend((role != Seller).then_some(entry));
         state.voters.extend((role != Newcomer).then_some(Voter { public_key, weight }));
-        let heard = Heard { address, public_key, last_round: Round(0) };
+        let heard = SeenMember { address, public_key, last_round: Round(0) };
         state.heard.extend((role != LongAway).then_some(heard));
     }
     let is_present = |key: &PublicKey| {

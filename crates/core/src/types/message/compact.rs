@@ -21,11 +21,11 @@ use crate::types::tx::Subject;
 pub enum CompactMessage {
     /// Goes before the dialler's hello, if that only has questions for a reader.
     Visit,
-    /// Announces the messages of the voters at these positions, like `Message::Have`.
+    /// Announces the messages of the voters at these positions, like `PeerMessage::Have`.
     Have(Series, Positions),
-    /// Asks for such messages, like `Message::Want`.
+    /// Asks for such messages, like `PeerMessage::Want`.
     Want(Series, Positions),
-    /// Answers a request for votes, like `Message::Votes`.
+    /// Answers a request for votes, like `PeerMessage::Votes`.
     Votes(PackedVotes),
     /// Asks for the registry with the first digest. The sender holds the one with the second.
     WantChanges { registry: Hash, since: Hash },
@@ -200,7 +200,7 @@ impl RegistryChanges {
 mod tests {
     use super::*;
     use crate::types::codec;
-    use crate::types::message::Message;
+    use crate::types::message::PeerMessage;
     use crate::types::rng::Rng;
 
     #[test]
@@ -243,8 +243,8 @@ mod tests {
     #[test]
     fn longest_messages_fit_into_a_frame_and_longer_ones_are_refused() {
         let is_read = |message: CompactMessage| {
-            Message::from_frame(&Message::Compact(message.clone()).to_frame())
-                == Some(Message::Compact(message))
+            PeerMessage::from_frame(&PeerMessage::Compact(message.clone()).to_frame())
+                == Some(PeerMessage::Compact(message))
         };
         let changes = |count| {
             let entry = Registered::member(Address([1; 25]), None, 3);

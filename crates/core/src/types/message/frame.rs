@@ -14,9 +14,9 @@ use serde::de::DeserializeOwned;
 
 use super::past::{OLD_BLOCKS_PER_ANSWER_MAX, PastAnswer, SEALS_PER_BASE_MAX};
 use super::{
-    BODIES_MAX, HEADERS_MAX, IDS_MAX, LOCATOR_MAX, Message, PUSHED_RECORDS_MAX, QUORUM_BYTES_MAX,
-    RECOVERIES_BYTES_MAX, REVOCATIONS_PER_MESSAGE_MAX, SEALS_BYTES_MAX, SEALS_MAX,
-    STATE_PART_BYTES, TX_IDS_PER_BLOCK_MAX, VOTES_MAX,
+    BODIES_MAX, HEADERS_MAX, IDS_MAX, LOCATOR_MAX, PUSHED_RECORDS_MAX, PeerMessage,
+    QUORUM_BYTES_MAX, RECOVERIES_BYTES_MAX, REVOCATIONS_PER_MESSAGE_MAX, SEALS_BYTES_MAX,
+    SEALS_MAX, STATE_PART_BYTES, TX_IDS_PER_BLOCK_MAX, VOTES_MAX,
 };
 use crate::types::checkpoint::REGISTRY_MAX;
 use crate::types::codec::{self, CodecError};
@@ -76,7 +76,7 @@ pub fn parse_head(head: [u8; FRAME_HEAD]) -> Result<(u8, usize), FrameError> {
     }
 }
 
-impl Message {
+impl PeerMessage {
     /// The number that stands for this kind of message in a frame.
     pub fn kind(&self) -> u8 {
         self.encode(EncodeMode::KindOnly).0
@@ -85,7 +85,7 @@ impl Message {
     /// Whether frames of this kind are skipped unread, because `decode` does not know it.
     pub fn is_skipped(kind: u8) -> bool {
         let empty = FrameBody { bytes: &[], bytes_max: 0 };
-        kind >= KIND_LATER && matches!(Message::decode(kind, &empty), Ok(None))
+        kind >= KIND_LATER && matches!(PeerMessage::decode(kind, &empty), Ok(None))
     }
 
     /// Encodes the message as a frame: its kind, its length and its body.
@@ -94,10 +94,10 @@ impl Message {
     }
 
     /// Decodes a message. None if it belongs to a later version.
-    pub fn from_body(kind: u8, body: &[u8]) -> Result<Option<Message>, FrameError> {
+    pub fn from_body(kind: u8, body: &[u8]) -> Result<Option<PeerMessage>, FrameError> {
         let body = FrameBody { bytes: body, bytes_max: body_max(kind)? };
         let message =
-            Message::decode(kind, &body).map_err(|error| FrameError::Body { kind, error })?;
+            PeerMessage::decode(kind, &body).map_err(|error| FrameError::Body { kind, error })?;
         match message {
             Some(message) if !message.is_within_limits() => {
                 Err(FrameError::Body { kind, error: CodecError::TooLong })
@@ -107,155 +107,169 @@ impl Message {
     }
 
     /// Decodes a whole frame. `None` if it is invalid, or belongs to a later version.
-    pub fn from_frame(frame: &[u8]) -> Option<Message> {
+    pub fn from_frame(frame: &[u8]) -> Option<PeerMessage> {
         let (head, body) = frame.split_first_chunk()?;
         let (kind, length) = parse_head(*head).ok()?;
         if length != body.len() {
             return None;
         }
-        Message::from_body(kind, body).ok()?
+        PeerMessage::from_body(kind, body).ok()?
     }
 
     /// Returns the message's kind and, if `mode` asks for it, its frame. `decode` is the inverse.
     fn encode(&self, mode: EncodeMode) -> (u8, Vec<u8>) {
         match self {
-            Message::Hello(hello) => mode.encode(1, hello),
-            Message::Ping { nonce } => mode.encode(2, nonce),
-            Message::Pong { nonce, clock } => mode.encode(3, &(nonce, clock)),
-            Message::Tip(tip) => mode.encode(4, tip),
-            Message::Have(ids) => mode.encode(5, ids),
-            Message::Want(ids) => mode.encode(6, ids),
-            Message::Messages(list) => mode.encode(7, list),
-            Message::NewBlock { header, ids } => mode.encode(8, &(header, ids)),
-            Message::WantBodies { request, points } => mode.encode(9, &(request, points)),
-            Message::Bodies { request, bodies } => mode.encode(10, &(request, bodies)),
-            Message::Find { request, locator } => mode.encode(11, &(request, locator)),
-            Message::Intersect { request, point } => mode.encode(12, &(request, point)),
-            Message::WantHeaders { request, above } => mode.encode(13, &(request, above)),
-            Message::Headers { request, headers } => mode.encode(14, &(request, headers)),
-            Message::Gone { request } => mode.encode(15, request),
-            Message::Bye(reason) => mode.encode(16, reason),
-            Message::Proposal(proposal) => mode.encode(17, proposal),
-            Message::Vote(vote) => mode.encode(18, vote),
-            Message::WantVotes { index, view, prepares, commits } => {
+            PeerMessage::Hello(hello) => mode.encode(1, hello),
+            PeerMessage::Ping { nonce } => mode.encode(2, nonce),
+            PeerMessage::Pong { nonce, clock } => mode.encode(3, &(nonce, clock)),
+            PeerMessage::Tip(tip) => mode.encode(4, tip),
+            PeerMessage::Have(ids) => mode.encode(5, ids),
+            PeerMessage::Want(ids) => mode.encode(6, ids),
+            PeerMessage::Messages(list) => mode.encode(7, list),
+            PeerMessage::NewBlock { header, ids } => mode.encode(8, &(header, ids)),
+            PeerMessage::WantBodies { request, points } => mode.encode(9, &(request, points)),
+            PeerMessage::Bodies { request, bodies } => mode.encode(10, &(request, bodies)),
+            PeerMessage::Find { request, locator } => mode.encode(11, &(request, locator)),
+            PeerMessage::Intersect { request, point } => mode.encode(12, &(request, point)),
+            PeerMessage::WantHeaders { request, above } => mode.encode(13, &(request, above)),
+            PeerMessage::Headers { request, headers } => mode.encode(14, &(request, headers)),
+            PeerMessage::Gone { request } => mode.encode(15, request),
+            PeerMessage::Bye(reason) => mode.encode(16, reason),
+            PeerMessage::Proposal(proposal) => mode.encode(17, proposal),
+            PeerMessage::Vote(vote) => mode.encode(18, vote),
+            PeerMessage::WantVotes { index, view, prepares, commits } => {
                 mode.encode(19, &(index, view, prepares, commits))
             }
-            Message::Votes(votes) => mode.encode(20, votes),
-            Message::Prepared(quorum) => mode.encode(21, quorum),
-            Message::WantSeals { request, after } => mode.encode(22, &(request, after)),
-            Message::Seals { request, seals } => mode.encode(23, &(request, seals)),
-            Message::WantState { request, index, part } => mode.encode(24, &(request, index, part)),
-            Message::State { request, bytes_total, bytes } => {
+            PeerMessage::Votes(votes) => mode.encode(20, votes),
+            PeerMessage::Prepared(quorum) => mode.encode(21, quorum),
+            PeerMessage::WantSeals { request, after } => mode.encode(22, &(request, after)),
+            PeerMessage::Seals { request, seals } => mode.encode(23, &(request, seals)),
+            PeerMessage::WantState { request, index, part } => {
+                mode.encode(24, &(request, index, part))
+            }
+            PeerMessage::State { request, bytes_total, bytes } => {
                 mode.encode(25, &(request, bytes_total, bytes))
             }
-            Message::Addresses(message) => mode.encode(26, message),
-            Message::Join(request) => mode.encode(27, request),
-            Message::Joined { verdict, definition } => mode.encode(28, &(verdict, definition)),
-            Message::Watch(message) => mode.encode(29, message),
-            Message::Test(message) => mode.encode(30, message),
-            Message::WantAncestors { request, of } => mode.encode(31, &(request, of)),
-            Message::Sending(sending) => mode.encode(96, sending),
-            Message::Revoked(list) => mode.encode(97, list),
-            Message::Recoveries(text) => mode.encode(98, text),
-            Message::Floor(height) => mode.encode(99, height),
-            Message::WantPast { request, question } => mode.encode(100, &(request, question)),
-            Message::Past { request, answer } => mode.encode(101, &(request, answer)),
-            Message::Space(message) => mode.encode(102, message),
-            Message::Cold(message) => mode.encode(103, message),
-            Message::Relay(message) => mode.encode(104, message),
-            Message::Outage(message) => mode.encode(105, message),
-            Message::JoinProgress(message) => mode.encode(106, message),
-            Message::Reserve(refused) => mode.encode(107, refused),
-            Message::Monitor(bytes) => mode.encode(108, bytes),
-            Message::Records(list) => mode.encode(109, list),
-            Message::Reading(message) => mode.encode(110, message),
-            Message::Restart(message) => mode.encode(111, message),
-            Message::Inquiry(message) => mode.encode(112, message),
-            Message::LineVerdicts(bytes) => mode.encode(113, bytes),
-            Message::BoardName(name) => mode.encode(113, &bundled::encode_board_name(name)),
-            Message::StartingOver => mode.encode(113, &bundled::STARTING_OVER),
-            Message::Mailbox(url) => mode.encode(114, url),
-            Message::Trust(message) => mode.encode_with(114, || bundled::encode_trust(message)),
-            Message::Compact(message) => mode.encode_with(114, || bundled::encode_compact(message)),
-            Message::Preferences(preferences) => mode.encode(115, preferences),
-            Message::Delegation(message) => mode.encode(116, message),
+            PeerMessage::Addresses(message) => mode.encode(26, message),
+            PeerMessage::Join(request) => mode.encode(27, request),
+            PeerMessage::Joined { verdict, definition } => mode.encode(28, &(verdict, definition)),
+            PeerMessage::Watch(message) => mode.encode(29, message),
+            PeerMessage::Test(message) => mode.encode(30, message),
+            PeerMessage::WantAncestors { request, of } => mode.encode(31, &(request, of)),
+            PeerMessage::Sending(sending) => mode.encode(96, sending),
+            PeerMessage::Revoked(list) => mode.encode(97, list),
+            PeerMessage::Recoveries(text) => mode.encode(98, text),
+            PeerMessage::Floor(height) => mode.encode(99, height),
+            PeerMessage::WantPast { request, question } => mode.encode(100, &(request, question)),
+            PeerMessage::Past { request, answer } => mode.encode(101, &(request, answer)),
+            PeerMessage::Space(message) => mode.encode(102, message),
+            PeerMessage::Cold(message) => mode.encode(103, message),
+            PeerMessage::Relay(message) => mode.encode(104, message),
+            PeerMessage::Outage(message) => mode.encode(105, message),
+            PeerMessage::JoinProgress(message) => mode.encode(106, message),
+            PeerMessage::Reserve(refused) => mode.encode(107, refused),
+            PeerMessage::Monitor(bytes) => mode.encode(108, bytes),
+            PeerMessage::Records(list) => mode.encode(109, list),
+            PeerMessage::Reading(message) => mode.encode(110, message),
+            PeerMessage::Restart(message) => mode.encode(111, message),
+            PeerMessage::Inquiry(message) => mode.encode(112, message),
+            PeerMessage::LineVerdicts(bytes) => mode.encode(113, bytes),
+            PeerMessage::BoardName(name) => mode.encode(113, &bundled::encode_board_name(name)),
+            PeerMessage::StartingOver => mode.encode(113, &bundled::STARTING_OVER),
+            PeerMessage::Mailbox(url) => mode.encode(114, url),
+            PeerMessage::Trust(message) => mode.encode_with(114, || bundled::encode_trust(message)),
+            PeerMessage::Compact(message) => {
+                mode.encode_with(114, || bundled::encode_compact(message))
+            }
+            PeerMessage::Preferences(preferences) => mode.encode(115, preferences),
+            PeerMessage::Delegation(message) => mode.encode(116, message),
         }
     }
 
-    fn decode(kind: u8, body: &FrameBody) -> Result<Option<Message>, CodecError> {
+    fn decode(kind: u8, body: &FrameBody) -> Result<Option<PeerMessage>, CodecError> {
         Ok(Some(match kind {
-            1 => Message::Hello(body.decode()?),
-            2 => Message::Ping { nonce: body.decode()? },
-            3 => body.decode().map(|(nonce, clock)| Message::Pong { nonce, clock })?,
-            4 => Message::Tip(body.decode()?),
-            5 => Message::Have(body.decode()?),
-            6 => Message::Want(body.decode()?),
-            7 => Message::Messages(body.decode()?),
-            8 => body.decode().map(|(header, ids)| Message::NewBlock { header, ids })?,
-            9 => body.decode().map(|(request, points)| Message::WantBodies { request, points })?,
+            1 => PeerMessage::Hello(body.decode()?),
+            2 => PeerMessage::Ping { nonce: body.decode()? },
+            3 => body.decode().map(|(nonce, clock)| PeerMessage::Pong { nonce, clock })?,
+            4 => PeerMessage::Tip(body.decode()?),
+            5 => PeerMessage::Have(body.decode()?),
+            6 => PeerMessage::Want(body.decode()?),
+            7 => PeerMessage::Messages(body.decode()?),
+            8 => body.decode().map(|(header, ids)| PeerMessage::NewBlock { header, ids })?,
+            9 => body
+                .decode()
+                .map(|(request, points)| PeerMessage::WantBodies { request, points })?,
             10 => {
                 let (request, bodies) = body.decode_list(BODIES_MAX)?;
-                Message::Bodies { request, bodies }
+                PeerMessage::Bodies { request, bodies }
             }
-            11 => body.decode().map(|(request, locator)| Message::Find { request, locator })?,
-            12 => body.decode().map(|(request, point)| Message::Intersect { request, point })?,
-            13 => body.decode().map(|(request, above)| Message::WantHeaders { request, above })?,
-            14 => body.decode().map(|(request, headers)| Message::Headers { request, headers })?,
-            15 => Message::Gone { request: body.decode()? },
-            16 => Message::Bye(body.decode()?),
-            17 => Message::Proposal(body.decode()?),
-            18 => Message::Vote(body.decode()?),
+            11 => body.decode().map(|(request, locator)| PeerMessage::Find { request, locator })?,
+            12 => {
+                body.decode().map(|(request, point)| PeerMessage::Intersect { request, point })?
+            }
+            13 => {
+                body.decode().map(|(request, above)| PeerMessage::WantHeaders { request, above })?
+            }
+            14 => {
+                body.decode().map(|(request, headers)| PeerMessage::Headers { request, headers })?
+            }
+            15 => PeerMessage::Gone { request: body.decode()? },
+            16 => PeerMessage::Bye(body.decode()?),
+            17 => PeerMessage::Proposal(body.decode()?),
+            18 => PeerMessage::Vote(body.decode()?),
             19 => {
                 let (index, view, prepares, commits) = body.decode()?;
-                Message::WantVotes { index, view, prepares, commits }
+                PeerMessage::WantVotes { index, view, prepares, commits }
             }
-            20 => Message::Votes(body.decode()?),
-            21 => Message::Prepared(body.decode()?),
-            22 => body.decode().map(|(request, after)| Message::WantSeals { request, after })?,
+            20 => PeerMessage::Votes(body.decode()?),
+            21 => PeerMessage::Prepared(body.decode()?),
+            22 => {
+                body.decode().map(|(request, after)| PeerMessage::WantSeals { request, after })?
+            }
             23 => {
                 let (request, seals) = body.decode_list(SEALS_MAX)?;
-                Message::Seals { request, seals }
+                PeerMessage::Seals { request, seals }
             }
             24 => {
                 let (request, index, part) = body.decode()?;
-                Message::WantState { request, index, part }
+                PeerMessage::WantState { request, index, part }
             }
             25 => {
                 let (request, bytes_total, bytes) = body.decode()?;
-                Message::State { request, bytes_total, bytes }
+                PeerMessage::State { request, bytes_total, bytes }
             }
-            26 => Message::Addresses(body.decode()?),
-            27 => Message::Join(body.decode()?),
+            26 => PeerMessage::Addresses(body.decode()?),
+            27 => PeerMessage::Join(body.decode()?),
             28 => {
                 let (verdict, definition) = body.decode()?;
-                Message::Joined { verdict, definition }
+                PeerMessage::Joined { verdict, definition }
             }
-            29 => Message::Watch(body.decode()?),
-            30 => Message::Test(body.decode()?),
-            31 => body.decode().map(|(request, of)| Message::WantAncestors { request, of })?,
-            96 => Message::Sending(body.decode()?),
-            97 => Message::Revoked(body.decode()?),
-            98 => Message::Recoveries(body.decode()?),
-            99 => Message::Floor(body.decode()?),
-            100 => {
-                body.decode().map(|(request, question)| Message::WantPast { request, question })?
-            }
-            101 => body.decode().map(|(request, answer)| Message::Past { request, answer })?,
-            102 => Message::Space(body.decode()?),
-            103 => Message::Cold(body.decode()?),
-            104 => Message::Relay(body.decode()?),
-            105 => Message::Outage(body.decode()?),
-            106 => Message::JoinProgress(body.decode()?),
-            107 => Message::Reserve(body.decode()?),
-            108 => Message::Monitor(body.decode()?),
-            109 => Message::Records(body.decode()?),
-            110 => Message::Reading(body.decode()?),
-            111 => Message::Restart(body.decode()?),
-            112 => Message::Inquiry(body.decode()?),
+            29 => PeerMessage::Watch(body.decode()?),
+            30 => PeerMessage::Test(body.decode()?),
+            31 => body.decode().map(|(request, of)| PeerMessage::WantAncestors { request, of })?,
+            96 => PeerMessage::Sending(body.decode()?),
+            97 => PeerMessage::Revoked(body.decode()?),
+            98 => PeerMessage::Recoveries(body.decode()?),
+            99 => PeerMessage::Floor(body.decode()?),
+            100 => body
+                .decode()
+                .map(|(request, question)| PeerMessage::WantPast { request, question })?,
+            101 => body.decode().map(|(request, answer)| PeerMessage::Past { request, answer })?,
+            102 => PeerMessage::Space(body.decode()?),
+            103 => PeerMessage::Cold(body.decode()?),
+            104 => PeerMessage::Relay(body.decode()?),
+            105 => PeerMessage::Outage(body.decode()?),
+            106 => PeerMessage::JoinProgress(body.decode()?),
+            107 => PeerMessage::Reserve(body.decode()?),
+            108 => PeerMessage::Monitor(body.decode()?),
+            109 => PeerMessage::Records(body.decode()?),
+            110 => PeerMessage::Reading(body.decode()?),
+            111 => PeerMessage::Restart(body.decode()?),
+            112 => PeerMessage::Inquiry(body.decode()?),
             113 => return Ok(bundled::decode_kind_113(body.decode()?)),
             114 => return Ok(bundled::decode_kind_114(body.decode()?)),
-            115 => Message::Preferences(body.decode()?),
-            116 => Message::Delegation(body.decode()?),
+            115 => PeerMessage::Preferences(body.decode()?),
+            116 => PeerMessage::Delegation(body.decode()?),
             _ => return Ok(None),
         }))
     }
@@ -263,38 +277,38 @@ impl Message {
     /// Whether no list in the message is longer than it may be.
     fn is_within_limits(&self) -> bool {
         match self {
-            Message::Have(ids) | Message::Want(ids) => (1..=IDS_MAX).contains(&ids.len()),
-            Message::Messages(list) => list.len() <= IDS_MAX,
-            Message::NewBlock { ids, .. } => ids.len() <= TX_IDS_PER_BLOCK_MAX,
-            Message::WantBodies { points, .. } => (1..=BODIES_MAX).contains(&points.len()),
-            Message::Bodies { bodies, .. } => (1..=BODIES_MAX).contains(&bodies.len()),
-            Message::Find { locator, .. } => (1..=LOCATOR_MAX).contains(&locator.len()),
-            Message::Headers { headers, .. } => headers.len() <= HEADERS_MAX,
-            Message::WantVotes { prepares, commits, .. } => {
+            PeerMessage::Have(ids) | PeerMessage::Want(ids) => (1..=IDS_MAX).contains(&ids.len()),
+            PeerMessage::Messages(list) => list.len() <= IDS_MAX,
+            PeerMessage::NewBlock { ids, .. } => ids.len() <= TX_IDS_PER_BLOCK_MAX,
+            PeerMessage::WantBodies { points, .. } => (1..=BODIES_MAX).contains(&points.len()),
+            PeerMessage::Bodies { bodies, .. } => (1..=BODIES_MAX).contains(&bodies.len()),
+            PeerMessage::Find { locator, .. } => (1..=LOCATOR_MAX).contains(&locator.len()),
+            PeerMessage::Headers { headers, .. } => headers.len() <= HEADERS_MAX,
+            PeerMessage::WantVotes { prepares, commits, .. } => {
                 prepares.len() <= REGISTRY_MAX / 8 && commits.len() <= REGISTRY_MAX / 8
             }
-            Message::Votes(votes) => votes.len() <= VOTES_MAX,
-            Message::Proposal(proposal) => {
+            PeerMessage::Votes(votes) => votes.len() <= VOTES_MAX,
+            PeerMessage::Proposal(proposal) => {
                 proposal.prepared.as_ref().is_none_or(is_quorum_within_limits)
             }
-            Message::Prepared(quorum) => is_quorum_within_limits(quorum),
-            Message::Seals { seals, .. } => {
+            PeerMessage::Prepared(quorum) => is_quorum_within_limits(quorum),
+            PeerMessage::Seals { seals, .. } => {
                 seals.len() <= SEALS_MAX && seals.iter().all(is_seal_within_limits)
             }
-            Message::State { bytes, .. } => bytes.len() <= STATE_PART_BYTES,
-            Message::Addresses(message) => message.is_within_limits(),
-            Message::Watch(message) => match &**message {
+            PeerMessage::State { bytes, .. } => bytes.len() <= STATE_PART_BYTES,
+            PeerMessage::Addresses(message) => message.is_within_limits(),
+            PeerMessage::Watch(message) => match &**message {
                 WatchMessage::Entrust(order) => order.watchers.len() <= WATCHERS_MAX,
                 WatchMessage::Search { .. } | WatchMessage::LifeSign(_) | WatchMessage::Told(_) => {
                     true
                 }
             },
-            Message::Test(TestMessage::Answer { answer: TestAnswer::Solution(bytes), .. }) => {
-                bytes.len() <= BANDWIDTH_BYTES
-            }
-            Message::Recoveries(text) => text.len() <= RECOVERIES_BYTES_MAX,
-            Message::Revoked(list) => list.len() <= REVOCATIONS_PER_MESSAGE_MAX,
-            Message::Past { answer, .. } => match &**answer {
+            PeerMessage::Test(TestMessage::Answer {
+                answer: TestAnswer::Solution(bytes), ..
+            }) => bytes.len() <= BANDWIDTH_BYTES,
+            PeerMessage::Recoveries(text) => text.len() <= RECOVERIES_BYTES_MAX,
+            PeerMessage::Revoked(list) => list.len() <= REVOCATIONS_PER_MESSAGE_MAX,
+            PeerMessage::Past { answer, .. } => match &**answer {
                 PastAnswer::Link { certificate, voters, .. } => {
                     is_quorum_within_limits(certificate) && voters.len() <= REGISTRY_MAX
                 }
@@ -304,17 +318,17 @@ impl Message {
                 }
                 PastAnswer::Blocks { blocks, .. } => blocks.len() <= OLD_BLOCKS_PER_ANSWER_MAX,
             },
-            Message::Outage(message) => message.is_within_limits(),
-            Message::JoinProgress(message) => message.is_within_limits(),
-            Message::Records(list) => {
+            PeerMessage::Outage(message) => message.is_within_limits(),
+            PeerMessage::JoinProgress(message) => message.is_within_limits(),
+            PeerMessage::Records(list) => {
                 list.len() <= PUSHED_RECORDS_MAX
                     && list.iter().all(|tx| matches!(tx.body, Body::Record(_)))
             }
-            Message::Reading(message) => message.is_within_limits(),
-            Message::Restart(message) => message.is_within_limits(),
-            Message::Inquiry(message) => message.is_within_limits(),
-            Message::Preferences(preferences) => preferences.is_within_limits(),
-            Message::Delegation(message) => message.is_within_limits(),
+            PeerMessage::Reading(message) => message.is_within_limits(),
+            PeerMessage::Restart(message) => message.is_within_limits(),
+            PeerMessage::Inquiry(message) => message.is_within_limits(),
+            PeerMessage::Preferences(preferences) => preferences.is_within_limits(),
+            PeerMessage::Delegation(message) => message.is_within_limits(),
             _ => true,
         }
     }
@@ -328,7 +342,7 @@ fn encode_frame(kind: u8, body: &impl Serialize) -> Vec<u8> {
     frame
 }
 
-/// Whether `Message::encode` builds the frame, or only looks up its kind.
+/// Whether `PeerMessage::encode` builds the frame, or only looks up its kind.
 #[derive(Clone, Copy)]
 enum EncodeMode {
     KindOnly,

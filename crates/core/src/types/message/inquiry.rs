@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
 use crate::types::clock::Timestamp;
-use crate::types::pow::{LedgerTip, OrderKind, PowAddress};
+use crate::types::pow::{LedgerTip, PowAddress, RegistryRequestKind};
 
 /// The longest text in an answer, in bytes. A registration with two options has about 190.
 pub(crate) const TEXT_BYTES_MAX: usize = 256;
@@ -96,7 +96,7 @@ pub(crate) enum EndCause {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RefusedRow {
     pub height: u64,
-    pub kind: OrderKind,
+    pub kind: RegistryRequestKind,
     pub sender: String,
     pub data: String,
     /// The code of the row's verdict, or `too_early` below the network's first height.

@@ -98,15 +98,15 @@ impl JoinReport {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::message::{FRAME_HEAD, Message};
+    use crate::types::message::{FRAME_HEAD, PeerMessage};
 
     #[test]
     fn report_that_names_too_many_members_is_refused() {
         let is_read = |count| {
             let no = vec![Address([7; 25]); count];
             let report = JoinReport { no, ..JoinReport::with_stage(JoinStage::Declined) };
-            let frame = Message::JoinProgress(JoinMessage::Report(report)).to_frame();
-            Message::from_body(frame[0], &frame[FRAME_HEAD..]).is_ok()
+            let frame = PeerMessage::JoinProgress(JoinMessage::Report(report)).to_frame();
+            PeerMessage::from_body(frame[0], &frame[FRAME_HEAD..]).is_ok()
         };
         assert!(is_read(MEMBERS_PER_LIST_MAX));
         assert!(!is_read(MEMBERS_PER_LIST_MAX + 1));

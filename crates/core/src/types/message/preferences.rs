@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Message;
+use super::PeerMessage;
 use crate::types::contact::Contact;
 
 /// The longest name of a time zone. Real ones have at most half of that.
@@ -19,19 +19,19 @@ pub struct AlertPreferences {
 
 /// All that our watchers learn beside the request.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OwnerWishes {
+pub struct OwnerAlertSettings {
     /// As [`AlertPreferences::for_watchers`] returns them.
     pub preferences: AlertPreferences,
     /// What alerts call the board on a coin's network.
     pub board_name: Option<String>,
 }
 
-impl OwnerWishes {
+impl OwnerAlertSettings {
     /// Among friends the board's name is left out, since alerts use the member's name.
-    pub fn to_messages(&self, is_coin: bool) -> Vec<Message> {
-        let mut messages = vec![Message::Preferences(self.preferences.clone())];
+    pub fn to_messages(&self, is_coin: bool) -> Vec<PeerMessage> {
+        let mut messages = vec![PeerMessage::Preferences(self.preferences.clone())];
         if is_coin {
-            messages.push(Message::BoardName(self.board_name.clone().unwrap_or_default()));
+            messages.push(PeerMessage::BoardName(self.board_name.clone().unwrap_or_default()));
         }
         messages
     }

@@ -6,16 +6,16 @@ use crate::types::key::PublicKey;
 
 /// The members whose new records a node refuses.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Refused {
+pub enum RefusedAuthors {
     #[default]
     Nobody,
     Member(PublicKey),
     Everybody,
 }
 
-impl Refused {
+impl RefusedAuthors {
     /// Whether the records of this writer are refused.
     pub(crate) fn applies_to_writer(self, writer: &PublicKey) -> bool {
-        self == Refused::Everybody || self == Refused::Member(*writer)
+        self == RefusedAuthors::Everybody || self == RefusedAuthors::Member(*writer)
     }
 }

@@ -8,15 +8,15 @@ const VOTING_ROUNDS_MAX: u32 = 10_000;
 
 /// A value that is out of its bounds.
 #[derive(Debug)]
-pub(crate) struct OutOfBounds {
+pub(crate) struct OutOfBoundsError {
     pub key: &'static str,
     pub why: String,
 }
 
-pub(crate) type BoundsResult = Result<(), OutOfBounds>;
+pub(crate) type BoundsResult = Result<(), OutOfBoundsError>;
 
 pub(crate) fn out_of_bounds_error(key: &'static str, why: impl Into<String>) -> BoundsResult {
-    Err(OutOfBounds { key, why: why.into() })
+    Err(OutOfBoundsError { key, why: why.into() })
 }
 
 /// Checks the parameters that a network begins with, or that a listed checkpoint brings.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use toml::Value;
 use toml::value::{Date, Datetime, Offset};
 
-use super::bounds::{BoundsResult, OutOfBounds, check_parameters, out_of_bounds_error};
+use super::bounds::{BoundsResult, OutOfBoundsError, check_parameters, out_of_bounds_error};
 use super::genesis_rules::GenesisRules;
 use super::listed::{self, LISTED_CHECKPOINTS_MAX, Listed};
 use super::trust_list::ListMark;
@@ -431,7 +431,7 @@ fn value_error(key: &'static str, why: String) -> NetworkError {
 }
 
 /// `item` is the position in its list of the table that has the value.
-fn bounds_error(item: Option<usize>, bound: OutOfBounds) -> NetworkError {
+fn bounds_error(item: Option<usize>, bound: OutOfBoundsError) -> NetworkError {
     NetworkError::Value { key: bound.key, item, why: bound.why }
 }
 

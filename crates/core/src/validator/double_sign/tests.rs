@@ -17,7 +17,7 @@ use crate::types::codec;
 use crate::types::hash::{BlockHash, Hash};
 use crate::types::header::{Header, SignedHeader};
 use crate::types::key::{SecretKey, Verifier};
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::network::Network;
 use crate::types::point::{Point, SealRef};
 use crate::types::seal::{Quorum, Step, Vote};
@@ -40,7 +40,7 @@ struct Fixture {
     inputs: ListeningInputs,
 }
 
-/// The effects of an event.
+/// The outputs of an event.
 #[derive(Debug, Default, PartialEq)]
 struct Outcome {
     guarded: Option<SignState>,
@@ -93,8 +93,8 @@ impl Fixture {
         act(&mut self.double_sign, &mut ctx, &mut self.signed);
         self.double_sign.tick(&mut ctx, &self.inputs, &mut self.signed);
         let mut outcome = Outcome::default();
-        for effect in ctx.out.take(ctx.db.into_batch()) {
-            match effect {
+        for output in ctx.out.take(ctx.db.into_batch()) {
+            match output {
                 Output::Guard(SignRecord::Correction(state)) => outcome.guarded = Some(state),
                 Output::Note(note) => outcome.notes.push(note),
                 Output::Stop(reason) => outcome.stop = Some(reason),
@@ -111,7 +111,7 @@ impl Fixture {
                 | Output::Reply { .. }
                 | Output::Append(_)
                 | Output::Flush
-                | Output::Intake => panic!("double_sign only watches: {effect:?}"),
+                | Output::Intake => panic!("double_sign only watches: {output:?}"),
             }
         }
         assert!(outcome.guarded.is_none_or(|state| state == self.signed), "on disk as in memory");
@@ -122,7 +122,7 @@ impl Fixture {
         self.event(at, |_, _, _| {})
     }
 
-    fn hear(&mut self, at: (u64, u32), message: &Message) -> Outcome {
+    fn hear(&mut self, at: (u64, u32), message: &PeerMessage) -> Outcome {
         self.event(at, |double_sign, ctx, signed| {
             double_sign.scan_for_own_signatures(ctx, message, signed);
         })
@@ -144,8 +144,8 @@ impl Fixture {
         header.sign(key, &self.network, &self.verifier)
     }
 
-    fn block(&self, at: (u64, u32), byte: u8) -> Message {
-        Message::NewBlock { header: self.header(&fixture::key(OWN), at, byte), ids: vec![] }
+    fn block(&self, at: (u64, u32), byte: u8) -> PeerMessage {
+        PeerMessage::NewBlock { header: self.header(&fixture::key(OWN), at, byte), ids: vec![] }
     }
 
     fn block_record(&self, at: (u64, u32), byte: u8) -> BlockRecord {
@@ -158,14 +158,20 @@ impl Fixture {
         Vote::sign((5, view, step), value, &fixture::key(OWN), &self.network, &self.verifier)
     }
 
-    fn heartbeat_of(&self, round: u64) -> Message {
+    fn heartbeat_of(&self, round: u64) -> PeerMessage {
         let body = Body::Heartbeat { version: 1, commitment: Hash::default(), seal_tag: 1 };
         let key = &fixture::key(OWN);
-        Message::Messages(vec![Tx::sign(Round(round), body, key, &self.network, &self.verifier)])
+        PeerMessage::Messages(vec![Tx::sign(
+            Round(round),
+            body,
+            key,
+            &self.network,
+            &self.verifier,
+        )])
     }
 
     /// Whether a message has an invalid signature under our key.
-    fn is_forged(&mut self, at: (u64, u32), message: &Message) -> bool {
+    fn is_forged(&mut self, at: (u64, u32), message: &PeerMessage) -> bool {
         let mut forged = false;
         self.event(at, |double_sign, ctx, signed| {
             forged = double_sign.scan_for_own_signatures(ctx, message, signed);
@@ -265,10 +271,10 @@ fn invalid_foreign_or_untimely_signatures_change_nothing() {
     let last = test.header(&fixture::key(OWN), (u64::MAX, 3), 1);
     let sealing = test.header(&fixture::key(OWN), (START - 1, 19), 1);
     for header in [altered, claimed, foreign, of_peer, early, last, sealing] {
-        let message = Message::Headers { request: 1, headers: vec![header] };
+        let message = PeerMessage::Headers { request: 1, headers: vec![header] };
         assert_eq!(test.hear((START, 6), &message), Outcome::default());
     }
-    let message = Message::Headers { request: 1, headers: vec![own] };
+    let message = PeerMessage::Headers { request: 1, headers: vec![own] };
     assert_eq!(test.hear((START, 6), &message).stop, Some(StopReason::KeyElsewhere));
 }
 
@@ -294,7 +300,7 @@ fn vote_unknown_to_the_sign_state_is_judged_by_its_position_and_time() {
         let mut test = Fixture::new(held);
         test.look((START, 5));
         let vote = test.vote(view, step, byte);
-        for message in [Message::Vote(vote), Message::Votes(vec![vote])] {
+        for message in [PeerMessage::Vote(vote), PeerMessage::Votes(vec![vote])] {
             let mut test = Fixture::new(held);
             test.look((START, 5));
             let outcome = test.hear((at, 0), &message);
@@ -312,7 +318,7 @@ fn unknown_vote_after_a_break_in_listening_counts_as_lost() {
     test.inputs.can_hear_peers = false;
     test.look((START + 1, 0));
     test.inputs.can_hear_peers = true;
-    let outcome = test.hear((START + 5, 0), &Message::Vote(test.vote(4, Step::Prepare, 2)));
+    let outcome = test.hear((START + 5, 0), &PeerMessage::Vote(test.vote(4, Step::Prepare, 2)));
     assert_eq!(
         (test.signed.protection, outcome.stop),
         (ProtectionState::Unproven(UnprovenReason::Older), None)
@@ -324,9 +330,9 @@ fn vote_for_zeros_is_no_contradiction() {
     let mut test = Fixture::new(with_vote(3, Step::Prepare, 0));
     test.look((START, 5));
     let zeros = Vote { value: Some(Hash::default()), ..test.vote(3, Step::Prepare, 0) };
-    assert_eq!(test.hear((START, 6), &Message::Vote(zeros)), Outcome::default());
+    assert_eq!(test.hear((START, 6), &PeerMessage::Vote(zeros)), Outcome::default());
     let forged = Vote { value: Some(Hash([7; 32])), ..test.vote(3, Step::Prepare, 0) };
-    assert_eq!(test.hear((START, 6), &Message::Vote(forged)), Outcome::default());
+    assert_eq!(test.hear((START, 6), &PeerMessage::Vote(forged)), Outcome::default());
 }
 
 #[test]
@@ -335,13 +341,13 @@ fn waiting_sign_state_learns_last_vote_and_lock_from_peers() {
     test.look((START, 5));
     let lock = |view, byte| Some(Lock { view, value: Hash([byte; 32]) });
     let position = |signed: &SignState| signed.vote.map(|vote| (vote.view, vote.step, vote.lock));
-    test.hear((START, 6), &Message::Vote(test.vote(4, Step::Prepare, 2)));
+    test.hear((START, 6), &PeerMessage::Vote(test.vote(4, Step::Prepare, 2)));
     assert_eq!(position(&test.signed), Some((4, Step::Prepare, None)));
-    test.hear((START, 6), &Message::Vote(test.vote(2, Step::Commit, 1)));
+    test.hear((START, 6), &PeerMessage::Vote(test.vote(2, Step::Commit, 1)));
     assert_eq!(position(&test.signed), Some((4, Step::Prepare, lock(2, 1))));
     // A commit for nil locks nothing, and an earlier commit says nothing new.
-    test.hear((START, 6), &Message::Vote(test.vote(3, Step::Commit, 0)));
-    let outcome = test.hear((START, 6), &Message::Vote(test.vote(1, Step::Commit, 3)));
+    test.hear((START, 6), &PeerMessage::Vote(test.vote(3, Step::Commit, 0)));
+    let outcome = test.hear((START, 6), &PeerMessage::Vote(test.vote(1, Step::Commit, 3)));
     assert_eq!(
         (position(&test.signed), outcome),
         (Some((4, Step::Prepare, lock(2, 1))), Outcome::default())
@@ -402,11 +408,11 @@ fn heartbeat_that_we_did_not_send_is_from_another_node() {
         test.signed.heartbeat = sent.map(Round);
         let outcome = test.hear((at, 1), &test.heartbeat_of(of));
         assert_eq!(outcome.stop.is_some(), stops, "sent {sent:?}, heard {of} in {at}");
-        let Message::Messages(mut list) = test.heartbeat_of(of) else { panic!("a list") };
+        let PeerMessage::Messages(mut list) = test.heartbeat_of(of) else { panic!("a list") };
         list[0].signature.0[5] ^= 1;
         let mut test = Fixture::new(SignState::default());
         test.look((START, 5));
-        assert_eq!(test.hear((at, 1), &Message::Messages(list)), Outcome::default());
+        assert_eq!(test.hear((at, 1), &PeerMessage::Messages(list)), Outcome::default());
     }
 }
 
@@ -461,22 +467,22 @@ fn forged_signature_under_own_key_ends_the_scan_of_a_message() {
     let forged = |view| Vote { value: Some(Hash([9; 32])), ..test.vote(view, Step::Prepare, 1) };
     let (bad, good) = (forged(90), test.vote(91, Step::Prepare, 1));
     let of_peer = Vote { voter: fixture::key(2).public(), ..bad };
-    assert!(test.is_forged((START, 6), &Message::Votes(vec![of_peer, bad, good])));
+    assert!(test.is_forged((START, 6), &PeerMessage::Votes(vec![of_peer, bad, good])));
     assert_eq!(position(&test), None, "what follows is not looked at");
-    assert!(test.is_forged((START, 6), &Message::Vote(bad)));
-    assert!(!test.is_forged((START, 6), &Message::Vote(of_peer)), "not our business");
+    assert!(test.is_forged((START, 6), &PeerMessage::Vote(bad)));
+    assert!(!test.is_forged((START, 6), &PeerMessage::Vote(of_peer)), "not our business");
 
     // A signature that would tell us nothing new is not verified, and nobody is blamed for it.
-    assert!(!test.is_forged((START, 6), &Message::Vote(good)));
-    assert!(!test.is_forged((START, 6), &Message::Vote(bad)), "of an earlier view");
+    assert!(!test.is_forged((START, 6), &PeerMessage::Vote(good)));
+    assert!(!test.is_forged((START, 6), &PeerMessage::Vote(bad)), "of an earlier view");
     let good = test.header(&fixture::key(OWN), (START, 6), 1);
     let mut bad = test.header(&fixture::key(OWN), (START, 4), 1);
     bad.header.messages_root = Hash([2; 32]);
-    let headers = Message::Headers { request: 1, headers: vec![bad.clone(), good.clone()] };
+    let headers = PeerMessage::Headers { request: 1, headers: vec![bad.clone(), good.clone()] };
     assert!(test.is_forged((START, 6), &headers));
     assert_eq!(test.signed.block, None);
-    assert!(test.is_forged((START, 6), &Message::NewBlock { header: bad, ids: vec![] }));
-    assert!(!test.is_forged((START, 6), &Message::NewBlock { header: good, ids: vec![] }));
+    assert!(test.is_forged((START, 6), &PeerMessage::NewBlock { header: bad, ids: vec![] }));
+    assert!(!test.is_forged((START, 6), &PeerMessage::NewBlock { header: good, ids: vec![] }));
 }
 
 #[test]
@@ -484,7 +490,7 @@ fn number_of_own_signatures_verified_in_one_message_is_bounded() {
     let mut test = Fixture::new(protection(ProtectionState::Waiting));
     test.look((START, 5));
     let votes = (0..200).map(|view| test.vote(view, Step::Prepare, 1)).collect();
-    assert!(!test.is_forged((START, 6), &Message::Votes(votes)));
+    assert!(!test.is_forged((START, 6), &PeerMessage::Votes(votes)));
     assert_eq!(test.signed.vote.map(|vote| vote.view), Some(15));
 }
 

@@ -88,15 +88,15 @@ impl Fixture {
             self.duty.record_forged(&mut ctx, forged, true);
         }
         let EventContext { db, mut out, .. } = ctx;
-        let effects = out.take(db.into_batch());
-        for effect in &effects {
-            if let Output::Guard(record) = effect {
+        let outputs = out.take(db.into_batch());
+        for output in &outputs {
+            if let Output::Guard(record) = output {
                 self.signed = self.signed.admit(*record).expect("nothing is signed twice");
-            } else if let Output::Persist(batch) = effect {
+            } else if let Output::Persist(batch) = output {
                 self.disk.write(batch.clone());
             }
         }
-        (forged, effects)
+        (forged, outputs)
     }
 
     fn join(&mut self, ctx: &mut EventContext, block: &crate::types::block::Block) {
@@ -107,10 +107,10 @@ impl Fixture {
     }
 
     fn missed(&mut self, ms: u64) -> Option<MissReason> {
-        let (forged, effects) = self.tick(ms);
+        let (forged, outputs) = self.tick(ms);
         assert!(forged.is_none());
-        effects.iter().find_map(|effect| {
-            if let Output::Note(Note::SlotMissed { why, .. }) = effect { Some(*why) } else { None }
+        outputs.iter().find_map(|output| {
+            if let Output::Note(Note::SlotMissed { why, .. }) = output { Some(*why) } else { None }
         })
     }
 
@@ -151,9 +151,9 @@ fn block_is_forged_once_between_10_and_80_percent_of_the_slot() {
     test.tick(0);
     let wall = |test: &Fixture, ms| Timestamp(test.builder.network.clock.origin.0 + START + ms);
     assert_eq!(test.duty.due_in_ms(wall(&test, 0)), 1_000);
-    let (forged, effects) = test.tick(1_000);
+    let (forged, outputs) = test.tick(1_000);
     assert_eq!(forged.expect("its time").block.header.header.slot, Slot(0));
-    assert!(matches!(effects[..2], [Output::Guard(_), Output::Persist(_)]), "before all else");
+    assert!(matches!(outputs[..2], [Output::Guard(_), Output::Persist(_)]), "before all else");
     test.tick(1_001);
     assert_eq!(test.duty.due_in_ms(wall(&test, 1_001)), SLOT_MS - 1_001, "the next slot");
     assert!(test.tick(SLOT_MS + 1_000).0.is_some());
@@ -425,9 +425,9 @@ fn heartbeat_is_sent_once_at_the_beginning_of_each_round() {
 fn slots_that_pass_while_the_process_is_stopped_count_as_missed() {
     let mut test = Fixture::new(&[]);
     assert!(test.tick(1_000).0.is_some());
-    let (forged, effects) = test.tick(4 * SLOT_MS + 1_000);
-    let passed = effects.iter().filter_map(|effect| {
-        let Output::Note(Note::SlotMissed { slot, why, .. }) = effect else { return None };
+    let (forged, outputs) = test.tick(4 * SLOT_MS + 1_000);
+    let passed = outputs.iter().filter_map(|output| {
+        let Output::Note(Note::SlotMissed { slot, why, .. }) = output else { return None };
         Some((slot.0, *why))
     });
     let why = MissReason::NotRunning;

@@ -9,8 +9,8 @@ use hypernode_core::types::name::title;
 use smol::{LocalExecutor, Task, Timer};
 
 use super::{data_dir, file_error};
+use crate::api_types::restore::{RestoreConfirmation, RestoreDocument};
 use crate::disk::restore_file::PendingRestore;
-use crate::documents::restore::{RestoreConfirmation, RestoreDocument};
 use crate::engine::Engine;
 use crate::http::api::app::MountedApp;
 use crate::http::api::{ApiError, ApiRequest, ApiResult, NodeHandle, ok};

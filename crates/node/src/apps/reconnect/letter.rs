@@ -9,7 +9,7 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::peer_record::PeerRecord;
 use hypernode_core::types::{codec, hex};
 
-use crate::documents::pasted;
+use crate::api_types::pasted;
 
 /// Every letter has this size, so that it does not show whether a home has a name or IPv6. The
 /// longest name and three addresses take 173 bytes.

@@ -7,7 +7,7 @@ use hypernode_core::types::network::Source;
 use hypernode_core::types::peer_record::PeerRecord;
 
 use super::{ReconnectApp, letter};
-use crate::documents::{ReconnectChange, ReconnectDocument, display_name};
+use crate::api_types::{ReconnectChange, ReconnectDocument, display_name};
 use crate::http::api::Access::Write;
 use crate::http::api::route::Handler::{Async, Sync};
 use crate::http::api::route::{Route, get, post};
@@ -41,7 +41,7 @@ fn describe(request: &ApiRequest<'_>) -> Result<ReconnectDocument, ApiError> {
         configured.push("name".to_owned());
     }
 
-    let missing = engine.node()?.whereabouts().into_iter().filter(|member| member.is_missing);
+    let missing = engine.node()?.member_addresses().into_iter().filter(|member| member.is_missing);
     Ok(ReconnectDocument {
         mailbox: settings.in_force().mailbox.as_ref().map(|choice| choice.as_str().to_owned()),
         mailbox_error: request.app::<ReconnectApp>().error.borrow().clone(),

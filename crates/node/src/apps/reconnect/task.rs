@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use hypernode_core::contract::event::{Input, PeerId};
 use hypernode_core::node::Node;
-use hypernode_core::node::whereabouts::Whereabouts;
+use hypernode_core::node::member_addresses::MemberAddresses;
 use hypernode_core::types::clock::Monotonic;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::network::Source;
 use smol::Timer;
 use smol::channel::Sender;
@@ -20,7 +20,7 @@ use super::ReconnectApp;
 use super::letter::Pair;
 use super::risk::{Home, describe_blocked_port, find_warning};
 use super::search::Search;
-use crate::documents::display_name;
+use crate::api_types::display_name;
 use crate::engine::Engine;
 use crate::host::random;
 use crate::http::api::NodeHandle;
@@ -125,7 +125,7 @@ impl Task {
         let engine = &self.handle.context.engine;
         let mut members_to_save = None;
         if let Ok(node) = engine.borrow().node() {
-            let members = node.whereabouts();
+            let members = node.member_addresses();
             let missing = members.iter().filter(|member| member.is_missing && server.is_some());
             let mut missing: Vec<PublicKey> = missing.map(|member| member.key).collect();
             match node.restore_progress() {
@@ -176,14 +176,14 @@ impl Task {
             if told.iter().any(|(told_peer, _)| *told_peer == peer) {
                 continue;
             }
-            let sent = self.frames.try_send((peer, Message::Mailbox(server.into())));
+            let sent = self.frames.try_send((peer, PeerMessage::Mailbox(server.into())));
             if sent.is_ok() {
                 told.push((peer, self.now()));
             }
         }
     }
 
-    fn update_warning(&self, node: &Node, members: &[Whereabouts]) {
+    fn update_warning(&self, node: &Node, members: &[MemberAddresses]) {
         let engine = self.handle.engine();
         let told = self.told.borrow();
         let others = node.connected_members().filter_map(|(peer, key)| {
@@ -200,7 +200,7 @@ impl Task {
         });
         let own = describe_home(
             &engine,
-            &node.own_whereabouts(),
+            &node.own_addresses(),
             self.handle.settings.in_force().mailbox.clone(),
         );
         self.handle.address_warning.replace(find_warning(&own, &others.collect::<Vec<_>>()));
@@ -220,7 +220,7 @@ impl Task {
         let mut causes = self.handle.absence_causes.borrow_mut();
         causes.running = search.missing_where(|call| call.is_running(now));
         causes.blocked_port = (!names.is_empty())
-            .then(|| describe_blocked_port(&names, node.own_whereabouts().has_open_port));
+            .then(|| describe_blocked_port(&names, node.own_addresses().has_open_port));
     }
 
     /// Reads and writes letters until a request fails.
@@ -376,7 +376,11 @@ impl Task {
     }
 }
 
-fn describe_home(engine: &Engine, member: &Whereabouts, mailbox: Option<MailboxChoice>) -> Home {
+fn describe_home(
+    engine: &Engine,
+    member: &MemberAddresses,
+    mailbox: Option<MailboxChoice>,
+) -> Home {
     Home {
         member: display_name(engine.names(), &member.key),
         has_name: member.has_name,

@@ -11,7 +11,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use hypernode_core::contract::ledger_news::LedgerFault;
+use hypernode_core::contract::ledger_news::LedgerError;
 use rusqlite::limits::Limit;
 use rusqlite::{Connection, OpenFlags};
 use rustix::fs::{FlockOperation, fcntl_lock};
@@ -57,8 +57,8 @@ impl LedgerOpener {
     /// read was of the same file.
     pub(crate) fn read<T>(
         &mut self,
-        query: impl FnOnce(&Connection, bool) -> Result<T, LedgerFault>,
-    ) -> Result<T, LedgerFault> {
+        query: impl FnOnce(&Connection, bool) -> Result<T, LedgerError>,
+    ) -> Result<T, LedgerError> {
         // SQLite looks for the other files beside the target of a link.
         let path = fs::canonicalize(&self.path).map_err(missing_ledger_fault)?;
         plain::check_journal_file_type(&suffixed(&path, "-journal"))?;
@@ -72,7 +72,7 @@ impl LedgerOpener {
         if is_wal {
             // This lock keeps the owner from deleting its log, which SQLite would then create.
             fcntl_lock(&file, FlockOperation::NonBlockingLockShared)
-                .map_err(|_| LedgerFault::Locked)?;
+                .map_err(|_| LedgerError::Locked)?;
         }
 
         // The ledger is at rest if its write-ahead log is absent or empty. The main file then has
@@ -94,7 +94,7 @@ impl LedgerOpener {
 
         // SQLite was told that the file cannot change. If it has, the result may be wrong.
         if is_at_rest && change_stamp(&path) != before {
-            return Err(LedgerFault::Locked);
+            return Err(LedgerError::Locked);
         }
         if result.is_ok() {
             self.last_device_and_inode = inode;
@@ -115,8 +115,8 @@ fn suffixed(ledger: &Path, suffix: &str) -> PathBuf {
     name.into()
 }
 
-fn missing_ledger_fault(why: impl ToString) -> LedgerFault {
-    LedgerFault::Missing(why.to_string())
+fn missing_ledger_fault(why: impl ToString) -> LedgerError {
+    LedgerError::Missing(why.to_string())
 }
 
 fn is_wal(file: &mut File) -> io::Result<bool> {
@@ -140,7 +140,7 @@ fn file_stamp(path: &Path) -> Option<FileStamp> {
 }
 
 /// Checks that we may read the files `-wal` and `-shm`, which the newest blocks need.
-fn check_wal_readable(ledger: &Path) -> Result<(), LedgerFault> {
+fn check_wal_readable(ledger: &Path) -> Result<(), LedgerError> {
     for suffix in ["-wal", "-shm"] {
         if let Err(error) =
             rustix::fs::access(suffixed(ledger, suffix), rustix::fs::Access::READ_OK)
@@ -153,7 +153,7 @@ fn check_wal_readable(ledger: &Path) -> Result<(), LedgerFault> {
     Ok(())
 }
 
-fn open(path: &Path, is_at_rest: bool) -> Result<Connection, LedgerFault> {
+fn open(path: &Path, is_at_rest: bool) -> Result<Connection, LedgerError> {
     let name: String =
         path.as_os_str().as_bytes().iter().map(|byte| format!("%{byte:02x}")).collect();
     let how = if is_at_rest { "immutable" } else { "readonly_shm" };

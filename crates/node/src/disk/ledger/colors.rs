@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use hypernode_core::contract::ledger_news::LedgerFault;
+use hypernode_core::contract::ledger_news::LedgerError;
 use rusqlite::limits::Limit;
 use rusqlite::{Connection, Row};
 
@@ -33,7 +33,7 @@ const KNOWN_COLORS: [&str; 11] = [
 impl LedgerFile {
     /// For each colour the newest row `color:NAME` that the controller has sent. Anybody can send
     /// one *to* it.
-    pub fn read_host_lists(&mut self, controller: &str) -> Result<HostListsByColor, LedgerFault> {
+    pub fn read_host_lists(&mut self, controller: &str) -> Result<HostListsByColor, LedgerError> {
         self.opener.read(|connection, _| {
             refuse_compressed(connection)?;
             read_newest_lists(connection, controller).map_err(to_fault)

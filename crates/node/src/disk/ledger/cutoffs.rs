@@ -3,7 +3,7 @@
 //! The follower remembers the times of only the newest blocks, which on Bismuth are less than a
 //! week's. Blocks are written in the order of their times, so a binary search finds any older one.
 
-use hypernode_core::contract::ledger_news::LedgerFault;
+use hypernode_core::contract::ledger_news::LedgerError;
 use hypernode_core::rules::registry_cutoff::RegistryCutoff;
 use hypernode_core::types::clock::{Round, Timestamp};
 use hypernode_core::types::network::Network;
@@ -33,7 +33,7 @@ impl LedgerFile {
         &mut self,
         network: &Network,
         rounds: &[Round],
-    ) -> Result<Vec<u64>, LedgerFault> {
+    ) -> Result<Vec<u64>, LedgerError> {
         self.opener.read(|connection, _| {
             let last_row = last_row_id(connection)?;
             let mut rows_from = prepare_row_query(connection, "WHERE rowid >= ?1 ORDER BY rowid")?;
@@ -54,7 +54,7 @@ fn search(
     rows_from: &mut Statement<'_>,
     last_row: i64,
     cutoff: &mut RegistryCutoff,
-) -> Result<(), LedgerFault> {
+) -> Result<(), LedgerError> {
     let mut low = 0;
     let mut high = last_row;
     while low <= high {
@@ -79,7 +79,7 @@ fn find_mined_row(
     rows_from: &mut Statement<'_>,
     first: i64,
     last: i64,
-) -> Result<Option<MinedRow>, LedgerFault> {
+) -> Result<Option<MinedRow>, LedgerError> {
     let mut rows = rows_from.query(params![first]).map_err(to_fault)?;
     while let Some(row) = next_block_row(&mut rows)?
         && row.row_id <= last
@@ -100,7 +100,7 @@ mod tests {
     use hypernode_core::types::clock::Slot;
 
     use super::*;
-    use crate::disk::ledger::{DummyLedger, Sent};
+    use crate::disk::ledger::{DummyLedger, DummyTransaction};
 
     #[test]
     fn search_finds_the_heights_that_a_pass_over_all_blocks_finds() {
@@ -113,7 +113,7 @@ mod tests {
         let mut ledger = DummyLedger::create(&path, start).unwrap();
         let mut blocks = Vec::new();
         for number in 1..60_u64 {
-            let payment = Sent {
+            let payment = DummyTransaction {
                 sender: "a".to_owned(),
                 recipient: "b".to_owned(),
                 amount: 1,

@@ -30,7 +30,7 @@ const SCHEMA_SQL: &str = "
 
 /// A transaction for the next block of a dummy ledger.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Sent {
+pub struct DummyTransaction {
     pub sender: String,
     pub recipient: String,
     /// The amount, in units of 10^-8 coins.
@@ -114,8 +114,8 @@ impl DummyLedger {
     }
 
     /// Queues a transaction for the next block.
-    pub fn send(&self, sent: &Sent) -> Result<(), DummyError> {
-        let Sent { sender, recipient, amount, fee, operation, data } = sent;
+    pub fn send(&self, sent: &DummyTransaction) -> Result<(), DummyError> {
+        let DummyTransaction { sender, recipient, amount, fee, operation, data } = sent;
         let sql = "INSERT INTO waiting VALUES (?1, ?2, ?3, ?4, ?5, ?6)";
         let amount = coins(*amount);
         let fee = coins(*fee);
@@ -207,7 +207,7 @@ mod tests {
         let path = dir.path().join("ledger.db");
         let mut ledger = DummyLedger::create(&path, Timestamp(1_000)).expect("a new one");
         assert!(matches!(DummyLedger::create(&path, Timestamp(1)), Err(DummyError::Exists)));
-        let sent = Sent {
+        let sent = DummyTransaction {
             sender: "faucet".into(),
             recipient: "8e".repeat(28),
             amount: 1_250_000_000,
@@ -248,7 +248,7 @@ mod tests {
         let mut ledger = DummyLedger::create(&path, Timestamp(1_000)).expect("a new one");
         let (sender, recipient) = ("faucet".to_owned(), "shop".to_owned());
         let (operation, data) = (String::new(), String::new());
-        let sent = Sent { sender, recipient, amount: 1, fee: 0, operation, data };
+        let sent = DummyTransaction { sender, recipient, amount: 1, fee: 0, operation, data };
         let other = std::thread::spawn(move || {
             let other = DummyLedger::open(&path).expect("a ledger");
             (0..60).for_each(|_| other.send(&sent).expect("it waits for the lock"));

@@ -1,10 +1,10 @@
 //! Parses the ledger's rows and groups them into blocks.
 
-use hypernode_core::contract::ledger_news::LedgerFault;
+use hypernode_core::contract::ledger_news::LedgerError;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::pow::{
-    AddressForms, DATA_MAX, Order, OrderKind, PowAddress, PowBlock, PowRow,
+    AddressForms, DATA_MAX, PowAddress, PowBlock, PowRow, RegistryRequest, RegistryRequestKind,
 };
 use rusqlite::Row;
 use rusqlite::types::ValueRef;
@@ -87,9 +87,11 @@ impl ParsedRow {
         let fee = units(column::FEE, "fee")?;
         let reward = units(column::REWARD, "reward")?;
 
-        let kind = OrderKind::parse(row.get_ref(column::OPERATION)?.as_str().unwrap_or_default());
+        let kind = RegistryRequestKind::parse(
+            row.get_ref(column::OPERATION)?.as_str().unwrap_or_default(),
+        );
         let order = match kind {
-            Some(kind) => Some(Box::new(Order {
+            Some(kind) => Some(Box::new(RegistryRequest {
                 height,
                 sender: lossy_text(row.get_ref(column::SENDER)?),
                 kind,
@@ -145,14 +147,14 @@ impl BlockBuilder {
     }
 
     /// Adds the next row of the block, or the first one of another after `finish`.
-    pub(crate) fn push(&mut self, raw: ParsedRow) -> Result<(), LedgerFault> {
+    pub(crate) fn push(&mut self, raw: ParsedRow) -> Result<(), LedgerError> {
         if raw.is_compressed_sum {
-            return Err(LedgerFault::compressed());
+            return Err(LedgerError::compressed());
         }
         if self.rows.len() == BLOCK_ROWS_MAX {
             let height = raw.height.unsigned_abs();
             let what = format!("block {height} has more than {BLOCK_ROWS_MAX} rows");
-            return Err(LedgerFault::Damaged(what));
+            return Err(LedgerError::Damaged(what));
         }
         debug_assert!(self.height().is_none_or(|height| height == raw.height.unsigned_abs()));
         self.rows.push(raw);

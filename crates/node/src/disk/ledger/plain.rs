@@ -9,7 +9,7 @@
 use std::fs;
 use std::path::Path;
 
-use hypernode_core::contract::ledger_news::LedgerFault;
+use hypernode_core::contract::ledger_news::LedgerError;
 use rusqlite::Connection;
 use rusqlite::config::DbConfig;
 
@@ -20,7 +20,7 @@ use super::{COLUMNS, to_fault};
 const COMPUTING_OPCODES: [&str; 3] = ["VOpen", "Function", "PureFunc"];
 
 /// Has SQLite refuse views on this connection, also when the schema changes later.
-pub(crate) fn refuse_views(connection: &Connection) -> Result<(), LedgerFault> {
+pub(crate) fn refuse_views(connection: &Connection) -> Result<(), LedgerError> {
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_VIEW, false).map_err(to_fault)?;
     Ok(())
 }
@@ -28,14 +28,14 @@ pub(crate) fn refuse_views(connection: &Connection) -> Result<(), LedgerFault> {
 /// Checks that all columns that we read are stored data. It also fails if the table or a column is
 /// missing, so that another file is not taken for an empty ledger. The schema can change at any
 /// time, so call this in the transaction that reads the rows.
-pub(crate) fn check_columns_are_stored(connection: &Connection) -> Result<(), LedgerFault> {
+pub(crate) fn check_columns_are_stored(connection: &Connection) -> Result<(), LedgerError> {
     let steps = format!("EXPLAIN SELECT {COLUMNS}, operation, openfield FROM transactions");
     let mut statement = connection.prepare(&steps).map_err(to_fault)?;
     let mut rows = statement.query([]).map_err(to_fault)?;
     while let Some(row) = rows.next().map_err(to_fault)? {
         let step: String = row.get("opcode").map_err(to_fault)?;
         if COMPUTING_OPCODES.contains(&step.as_str()) {
-            return Err(LedgerFault::Foreign("its `transactions` is not a plain table".to_owned()));
+            return Err(LedgerError::Foreign("its `transactions` is not a plain table".to_owned()));
         }
     }
     Ok(())
@@ -43,10 +43,10 @@ pub(crate) fn check_columns_are_stored(connection: &Connection) -> Result<(), Le
 
 /// SQLite opens the journal beside the ledger whenever there is one. Opening a pipe would wait for
 /// a writer. (In the place of the files `-wal` and `-shm` a pipe is an error at once.)
-pub(crate) fn check_journal_file_type(journal: &Path) -> Result<(), LedgerFault> {
+pub(crate) fn check_journal_file_type(journal: &Path) -> Result<(), LedgerError> {
     match fs::metadata(journal) {
         Ok(found) if !found.is_file() => {
-            Err(LedgerFault::Damaged("the journal beside it is not a regular file".to_owned()))
+            Err(LedgerError::Damaged("the journal beside it is not a regular file".to_owned()))
         }
         Ok(_) | Err(_) => Ok(()),
     }

@@ -24,7 +24,7 @@ const POLL_INTERVAL_MAX: Duration = Duration::from_secs(5);
 const READ_BUDGET: Duration = Duration::from_millis(5);
 
 /// Polls the PoW ledger.
-pub struct Watch {
+pub struct LedgerPoller {
     file: LedgerFile,
     summary_path: PathBuf,
     poll_interval: Duration,
@@ -33,10 +33,10 @@ pub struct Watch {
     has_tried_stored_summary: bool,
 }
 
-impl Watch {
+impl LedgerPoller {
     /// Creates a poller that reads the ledger at `path` at least four times per slot.
-    pub fn new(path: &Path, data_dir: &Path, slot_ms: u64) -> Watch {
-        Watch {
+    pub fn new(path: &Path, data_dir: &Path, slot_ms: u64) -> LedgerPoller {
+        LedgerPoller {
             file: LedgerFile::new(path),
             summary_path: data_dir.join(SUMMARY_FILE),
             poll_interval: POLL_INTERVAL_MAX.min(Duration::from_millis(slot_ms / 4)),

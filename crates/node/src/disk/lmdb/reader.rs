@@ -1,14 +1,14 @@
 //! Reading the database: one transaction, so that all answers are of one moment. The journal's
 //! changes lie over LMDB's rows.
 //!
-//! The methods of [`Reader`] cannot return errors. So a failed read returns `None`, and
-//! [`StoreReader::finish`] reports the first error.
+//! The methods of [`DbView`] cannot return errors. So a failed read returns `None`, and
+//! [`StoreView::finish`] reports the first error.
 
 use std::borrow::Cow;
 use std::cell::RefCell;
 use std::path::Path;
 
-use hypernode_core::contract::tables::{Reader, Table};
+use hypernode_core::contract::tables::{DbView, Table};
 use hypernode_core::types::message::space::SnapshotPart;
 
 use super::changes::{Change, Changes};
@@ -18,7 +18,7 @@ use super::{StoreError, Tree, value};
 use crate::disk::snapshot_file;
 
 /// The database as it was when the reader was made.
-pub struct StoreReader<'a> {
+pub struct StoreView<'a> {
     dir: &'a Path,
     /// Invariant: if it is `None`, `failure` says why the transaction could not begin.
     view: Option<TreeView<'a>>,
@@ -28,11 +28,11 @@ pub struct StoreReader<'a> {
 /// The key and the value of a record.
 type Entry = (Vec<u8>, Vec<u8>);
 
-impl<'a> StoreReader<'a> {
-    pub(super) fn new(dir: &'a Path, view: Result<TreeView<'a>, StoreError>) -> StoreReader<'a> {
+impl<'a> StoreView<'a> {
+    pub(super) fn new(dir: &'a Path, view: Result<TreeView<'a>, StoreError>) -> StoreView<'a> {
         match view {
-            Ok(view) => StoreReader { dir, view: Some(view), failure: RefCell::new(None) },
-            Err(failure) => StoreReader { dir, view: None, failure: RefCell::new(Some(failure)) },
+            Ok(view) => StoreView { dir, view: Some(view), failure: RefCell::new(None) },
+            Err(failure) => StoreView { dir, view: None, failure: RefCell::new(Some(failure)) },
         }
     }
 
@@ -73,7 +73,7 @@ impl<'a> StoreReader<'a> {
     }
 }
 
-impl Reader for StoreReader<'_> {
+impl DbView for StoreView<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
         let tree_key = TableLayout::for_table(table).tree_key(key)?;
         self.read(|view| {

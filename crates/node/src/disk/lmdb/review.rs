@@ -12,11 +12,11 @@ use hypernode_core::contract::tables::{
 };
 use hypernode_core::finality::conflicting_certificates::ConflictingCertificate;
 use hypernode_core::finality::halt::HaltRecord;
-use hypernode_core::friends::join_requests::Invited;
+use hypernode_core::friends::join_requests::StoredJoinRequest;
 use hypernode_core::homes::watchers::Watched;
 use hypernode_core::membership::ballot::OwnBallot;
 use hypernode_core::p2p::address_book;
-use hypernode_core::records::own_records::OrderedRecord;
+use hypernode_core::records::own_records::RequestedRecord;
 use hypernode_core::rules::figures::Figures;
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::block::{genesis_of, messages_root};
@@ -181,9 +181,9 @@ impl RecordChecker {
                 check_key(decode::<address_book::Entry>(value)?.record.key.0.to_vec(), key)
             }
             Table::JoinRequests => {
-                check_key(decode::<Invited>(value)?.request.invitation.0.to_vec(), key)
+                check_key(decode::<StoredJoinRequest>(value)?.request.invitation.0.to_vec(), key)
             }
-            Table::Outbox => decode::<OrderedRecord>(value).map(|_| ()),
+            Table::Outbox => decode::<RequestedRecord>(value).map(|_| ()),
             Table::OwnRecords => {
                 if let Some(floor) = pruned::floor_in(key, value) {
                     self.pruning_floor = floor;

@@ -18,7 +18,7 @@ use hypernode_core::types::hash::Hash;
 use super::kept_txn::KeptTxn;
 use super::{
     DATA_FILE, MAP_ALIGNMENT_BYTES, OpenStore, PRUNING_HEADROOM_BYTES, SIGN_STATE_MIRROR_KEY,
-    StoreError, StoreReader, Tree, TreeView, make,
+    StoreError, StoreView, Tree, TreeView, make,
 };
 use crate::disk::directory::Lock;
 use crate::settings::memory::MAP_MAX_BYTES;
@@ -92,8 +92,8 @@ impl ReadOnlyStore {
     }
 
     /// A view of what is on disk now. While it lives, the node's file grows with each write.
-    pub fn reader(&self) -> StoreReader<'_> {
-        StoreReader::new(&self.dir, self.begin_view())
+    pub fn reader(&self) -> StoreView<'_> {
+        StoreView::new(&self.dir, self.begin_view())
     }
 
     /// What the sign state held when the database was written last.

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use hypernode_core::contract::event::DiskReserve;
 use hypernode_core::contract::status::DiskLimit;
-use hypernode_core::retention::policy::Room;
+use hypernode_core::retention::policy::DiskPressure;
 
 use super::{Store, StoreError};
 
@@ -62,19 +62,19 @@ impl DiskUsage {
     }
 
     /// How scarce space is, which decides how much is pruned.
-    pub(crate) fn disk_pressure(&self) -> Room {
+    pub(crate) fn disk_pressure(&self) -> DiskPressure {
         let map = self.available_map_bytes();
         let disk = self.available_disk_bytes();
         // Pruning is at its hardest before the reserve refuses any record.
         if self.has_less_than_reserve(12) {
-            Room::Exhausted
+            DiskPressure::Exhausted
         } else if map < self.map_max_bytes / 4 || disk < (self.disk_bytes / 4).min(AMPLE_FREE_BYTES)
         {
-            Room::Short
+            DiskPressure::Short
         } else if map < self.map_max_bytes / 2 {
-            Room::Low
+            DiskPressure::Low
         } else {
-            Room::Ample
+            DiskPressure::Ample
         }
     }
 
@@ -94,7 +94,7 @@ impl DiskUsage {
     pub(crate) fn is_outgrown(&self) -> bool {
         let least = reserve_bytes(self.disk_bytes.min(self.map_max_bytes)) / 4;
         let (available, _) = self.available_bytes();
-        self.disk_pressure() == Room::Exhausted && self.used_bytes > available.max(least)
+        self.disk_pressure() == DiskPressure::Exhausted && self.used_bytes > available.max(least)
     }
 
     /// Whether the disk or the map has less room than this many eighths of its reserve.
@@ -175,7 +175,7 @@ mod tests {
                 disk_bytes,
                 disk_free_bytes: reserve_bytes(disk_bytes) / 4 * 5,
             };
-            assert_eq!(usage.disk_pressure(), Room::Exhausted);
+            assert_eq!(usage.disk_pressure(), DiskPressure::Exhausted);
             assert_eq!(usage.reserve_state(DiskReserve::InUse), DiskReserve::Untouched);
             assert!(
                 !DiskUsage { disk_free_bytes: 0, ..usage }.is_outgrown(),
@@ -198,14 +198,14 @@ mod tests {
             (usage.disk_pressure(), usage.available_bytes().1)
         };
         let card = (32_000, 20_000);
-        assert_eq!(room(500, card), (Room::Ample, DiskLimit::Map));
-        assert_eq!(room(520, card), (Room::Low, DiskLimit::Map));
-        assert_eq!(room(780, card), (Room::Short, DiskLimit::Map));
-        assert_eq!(room(1_030, card), (Room::Exhausted, DiskLimit::Map));
-        assert_eq!(room(10, (32_000, 7_900)), (Room::Short, DiskLimit::Map));
-        assert_eq!(room(10, (32_000, 800)), (Room::Short, DiskLimit::Disk));
-        assert_eq!(room(10, (32_000, 700)), (Room::Exhausted, DiskLimit::Disk));
-        assert_eq!(room(10, (2_000_000, 100_000)).0, Room::Ample, "a large disk");
-        assert_eq!(room(10, (0, 0)).0, Room::Ample, "a disk that tells no size");
+        assert_eq!(room(500, card), (DiskPressure::Ample, DiskLimit::Map));
+        assert_eq!(room(520, card), (DiskPressure::Low, DiskLimit::Map));
+        assert_eq!(room(780, card), (DiskPressure::Short, DiskLimit::Map));
+        assert_eq!(room(1_030, card), (DiskPressure::Exhausted, DiskLimit::Map));
+        assert_eq!(room(10, (32_000, 7_900)), (DiskPressure::Short, DiskLimit::Map));
+        assert_eq!(room(10, (32_000, 800)), (DiskPressure::Short, DiskLimit::Disk));
+        assert_eq!(room(10, (32_000, 700)), (DiskPressure::Exhausted, DiskLimit::Disk));
+        assert_eq!(room(10, (2_000_000, 100_000)).0, DiskPressure::Ample, "a large disk");
+        assert_eq!(room(10, (0, 0)).0, DiskPressure::Ample, "a disk that tells no size");
     }
 }

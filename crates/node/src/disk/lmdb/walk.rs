@@ -15,7 +15,7 @@ const RECORD_TREE_NAME: &str = "tree";
 
 /// One piece of damage that was found in a database.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Flaw {
+pub struct DamageFinding {
     /// The name of the damaged table, or one of `metadata`, `marks`, `tree` and `free pages`.
     pub table: &'static str,
     /// A readable form of the record's key, if the flaw concerns one record.
@@ -26,7 +26,7 @@ pub struct Flaw {
 /// The first hundred flaws that were found, and the count of all.
 #[derive(Debug, Default)]
 pub struct Flaws {
-    pub kept: Vec<Flaw>,
+    pub kept: Vec<DamageFinding>,
     pub count: usize,
 }
 
@@ -67,7 +67,7 @@ impl Flaws {
     pub fn add(&mut self, table: &'static str, key: Option<String>, why: impl Into<String>) {
         self.count += 1;
         if self.kept.len() < LISTED_FLAWS_MAX {
-            self.kept.push(Flaw { table, key, why: why.into() });
+            self.kept.push(DamageFinding { table, key, why: why.into() });
         }
     }
 }

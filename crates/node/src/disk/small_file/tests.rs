@@ -36,7 +36,7 @@ fn original_and_copy_repair_each_other() {
                 damage(path, how);
                 assert_eq!(file.read(parse).unwrap(), Contents::Valid(vec![1, 2]));
                 assert_eq!(parse(&fs::read(file.path).unwrap()), Some(vec![1, 2]));
-                fs::remove_file(Damage::Repaired.remains_of(file.path)).unwrap();
+                fs::remove_file(DamageOutcome::Repaired.remains_of(file.path)).unwrap();
             }
         });
     }
@@ -47,7 +47,7 @@ fn file_without_checksum_outranks_the_copy_and_gets_a_new_one() {
     with_file(|file| {
         write_only_original(file, b"[3]");
         assert_eq!(file.read(parse).unwrap(), Contents::Valid(vec![3]));
-        assert!(!Damage::Repaired.remains_of(file.path).exists());
+        assert!(!DamageOutcome::Repaired.remains_of(file.path).exists());
         damage(file.path, Vec::clear);
         assert_eq!(file.read(parse).unwrap(), Contents::Valid(vec![3]));
     });
@@ -68,7 +68,10 @@ fn copy_never_brings_back_what_was_replaced_or_deleted() {
         fs::remove_file(file.path).unwrap();
         assert_eq!(file.read(parse).unwrap(), Contents::Missing);
         assert!(
-            fs::read(Damage::Lost.remains_of(file.path)).unwrap().windows(6).any(|it| it == TEXT)
+            fs::read(DamageOutcome::Lost.remains_of(file.path))
+                .unwrap()
+                .windows(6)
+                .any(|it| it == TEXT)
         );
     });
 }
@@ -79,7 +82,7 @@ fn settings_come_back_after_they_have_vanished_but_not_after_we_have_deleted_the
         let file = file.restored_if_missing();
         fs::remove_file(file.path).unwrap();
         assert_eq!(file.read(parse).unwrap(), Contents::Valid(vec![1, 2]));
-        assert!(file.path.exists() && Damage::Repaired.remains_of(file.path).exists());
+        assert!(file.path.exists() && DamageOutcome::Repaired.remains_of(file.path).exists());
         file.delete().unwrap();
         assert_eq!(file.read(parse).unwrap(), Contents::Missing);
         assert!(!file.has_left_traces());

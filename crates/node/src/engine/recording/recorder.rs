@@ -8,7 +8,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use hypernode_core::contract::event::{Input, Output, Request, RequestId};
-use hypernode_core::contract::tables::{self, Reader, Table};
+use hypernode_core::contract::tables::{self, DbView, Table};
 use hypernode_core::node::Setup;
 use hypernode_core::retention::policy::Retention;
 use hypernode_core::types::clock::Now;
@@ -37,8 +37,8 @@ pub struct Recorder {
 
 /// A database reader that captures the snapshot parts it returns, since the recorded rows do not
 /// include them.
-pub(crate) struct RecordingReader<'a> {
-    db: &'a dyn Reader,
+pub(crate) struct RecordingView<'a> {
+    db: &'a dyn DbView,
     snapshot_parts: RefCell<Vec<Option<Vec<u8>>>>,
 }
 
@@ -76,7 +76,7 @@ impl Recorder {
 
     /// Records the database and the setup with which the core is about to be opened. `bytes` is the
     /// approximate size of the database.
-    pub(crate) fn record_open(&mut self, now: Now, setup: &Setup, db: &dyn Reader, bytes: u64) {
+    pub(crate) fn record_open(&mut self, now: Now, setup: &Setup, db: &dyn DbView, bytes: u64) {
         if bytes > self.bytes_max {
             return self.stop_recording("the database alone is larger than --record-limit");
         }
@@ -128,14 +128,14 @@ impl Recorder {
         self.write(&Entry::Event(now, input, json(&requests)));
     }
 
-    /// Records the key results, snapshot reads and effects of the last input.
+    /// Records the key results, snapshot reads and outputs of the last input.
     pub(crate) fn record_outcome(
         &mut self,
         results: Vec<KeyResult>,
-        reader: RecordingReader<'_>,
-        effects: &[Output],
+        reader: RecordingView<'_>,
+        outputs: &[Output],
     ) {
-        let digests = effects.iter().filter_map(digest).collect();
+        let digests = outputs.iter().filter_map(digest).collect();
         self.write(&Entry::Outcome(results, reader.snapshot_parts.into_inner(), digests));
     }
 
@@ -184,13 +184,13 @@ impl Drop for Recorder {
     }
 }
 
-impl<'a> RecordingReader<'a> {
-    pub(crate) fn new(db: &'a dyn Reader) -> RecordingReader<'a> {
-        RecordingReader { db, snapshot_parts: RefCell::default() }
+impl<'a> RecordingView<'a> {
+    pub(crate) fn new(db: &'a dyn DbView) -> RecordingView<'a> {
+        RecordingView { db, snapshot_parts: RefCell::default() }
     }
 }
 
-impl Reader for RecordingReader<'_> {
+impl DbView for RecordingView<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
         self.db.get(table, key)
     }

@@ -9,19 +9,19 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use hypernode_core::contract::event::{Input, Output};
-use hypernode_core::contract::tables::{Reader, Table};
+use hypernode_core::contract::tables::{DbView, Table};
 use hypernode_core::node::{Node, Setup};
 use hypernode_core::report::facts::Facts;
 use hypernode_core::types::clock::{Now, Timestamp};
 use hypernode_core::types::codec;
 use hypernode_core::types::key::{SecretKey, Verifier};
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::message::space::SnapshotPart;
 use hypernode_core::types::network::Network;
 use serde::Serialize;
 
 use super::{
-    ENTRY_HEAD_BYTES, EffectDigest, Entry, FIRST_LINE, RecordedInput, Start, checksum, digest,
+    ENTRY_HEAD_BYTES, Entry, FIRST_LINE, OutputDigest, RecordedInput, Start, checksum, digest,
     list_recording_files,
 };
 use crate::disk::file_io::read_up_to;
@@ -50,7 +50,7 @@ pub struct Replay {
     verifier: Option<Verifier>,
 }
 
-/// The first event whose effects are not the recorded ones.
+/// The first event whose outputs are not the recorded ones.
 #[derive(Debug, Serialize)]
 pub struct Difference {
     pub event: u64,
@@ -58,8 +58,9 @@ pub struct Difference {
     pub input: String,
     pub recorded: Vec<String>,
     pub replayed: Vec<String>,
-    /// The position of the first effect that differs, counted from 1.
-    pub effect: usize,
+    /// The position of the first output that differs, counted from 1.
+    #[serde(rename = "effect")]
+    pub output: usize,
 }
 
 /// A recording file that cannot be read, and why. Corruption has the kind `InvalidData`.
@@ -189,7 +190,7 @@ impl Replay {
         Ok(())
     }
 
-    /// Gives the core one input. If the `next` entry is its outcome, compares the effects with it.
+    /// Gives the core one input. If the `next` entry is its outcome, compares the outputs with it.
     fn replay_input(
         &mut self,
         now: Now,
@@ -213,14 +214,14 @@ impl Replay {
         self.events += 1;
         self.recorded_ms += now.mono.since(last_now.mono);
         *last_now = now;
-        let effects = node.step(
+        let outputs = node.step(
             now,
             decode(input)?,
             serde_json::from_slice(requests.as_bytes())?,
             &self.disk,
         );
 
-        let replayed: Vec<EffectDigest> = effects.iter().filter_map(digest).collect();
+        let replayed: Vec<OutputDigest> = outputs.iter().filter_map(digest).collect();
         if let Some(recorded) = recorded
             && *recorded != replayed
         {
@@ -229,21 +230,21 @@ impl Replay {
                 event: self.events,
                 at: now.wall,
                 input: input.trim_end_matches(" []").chars().take(SHOWN_EVENT_CHARS_MAX).collect(),
-                effect: 1 + recorded.iter().zip(&replayed).take_while(|(a, b)| a == b).count(),
+                output: 1 + recorded.iter().zip(&replayed).take_while(|(a, b)| a == b).count(),
                 recorded: labels(recorded),
                 replayed: labels(&replayed),
             });
         }
 
-        for effect in effects {
-            self.disk.apply_writes(effect);
+        for output in outputs {
+            self.disk.apply_writes(output);
         }
         Ok(())
     }
 }
 
-fn labels(digests: &[EffectDigest]) -> Vec<String> {
-    digests.iter().map(|EffectDigest(label, _)| label.clone()).collect()
+fn labels(digests: &[OutputDigest]) -> Vec<String> {
+    digests.iter().map(|OutputDigest(label, _)| label.clone()).collect()
 }
 
 fn decode(input: &RecordedInput) -> io::Result<Input> {
@@ -251,7 +252,7 @@ fn decode(input: &RecordedInput) -> io::Result<Input> {
         RecordedInput::Wake => Input::Wake,
         RecordedInput::Other(json) | RecordedInput::AlsoOther(json) => serde_json::from_str(json)?,
         RecordedInput::Received(peer, bytes, frame) => {
-            let message = Message::from_frame(frame)
+            let message = PeerMessage::from_frame(frame)
                 .ok_or_else(|| corruption_error("it has a message of a newer program"))?;
             Input::Received { peer: *peer, message: Rc::new(message), bytes: *bytes }
         }
@@ -308,7 +309,7 @@ impl MemoryDatabase {
     }
 }
 
-impl Reader for MemoryDatabase {
+impl DbView for MemoryDatabase {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
         self.tables.get(&table)?.get(key).cloned()
     }

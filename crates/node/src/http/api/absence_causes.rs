@@ -8,9 +8,9 @@ use hypernode_core::node::Node;
 use hypernode_core::report::health::Reason;
 use hypernode_core::types::clock::{Now, Timestamp};
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 
-use crate::documents::{KnownCauses, display_name};
+use crate::api_types::{KnownCauses, display_name};
 
 /// The announcement explains only an absence that begins within this time.
 const GOODBYE_WITHIN_MS: u64 = 60_000;
@@ -33,9 +33,9 @@ impl AbsenceCauses {
         node: &Node,
         now: Timestamp,
         peer: PeerId,
-        message: &Message,
+        message: &PeerMessage,
     ) {
-        if *message != Message::StartingOver {
+        if *message != PeerMessage::StartingOver {
             return;
         }
 

@@ -7,7 +7,7 @@ use hypernode_core::report::health::Health;
 use serde::Serialize;
 
 use super::{ApiContext, ApiError, Submission};
-use crate::documents::Document;
+use crate::api_types::Document;
 
 /// The result of a route's handler: the status and body of its answer, or an error.
 pub type ApiResult = Result<(StatusCode, Vec<u8>), ApiError>;

@@ -12,7 +12,7 @@ use hypernode_core::contract::event::PeerId;
 use hypernode_core::node::Node;
 use hypernode_core::report::health::Reason;
 use hypernode_core::types::clock::Now;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use smol::channel::Sender;
 use smol::{LocalExecutor, Task};
 
@@ -21,13 +21,13 @@ use super::metrics::MetricsWriter;
 use super::node_handle::NodeHandle;
 use super::request::ApiRequest;
 use super::route::{BoxFuture, Route};
+use crate::api_types::SpaceDocument;
 use crate::disk::backup_file::CarriedMonitor;
-use crate::documents::SpaceDocument;
 use crate::engine::Engine;
 use crate::http::page::Screen;
 
 /// A frame of an application, with the peer that it is for.
-pub type AppFrame = (PeerId, Message);
+pub type AppFrame = (PeerId, PeerMessage);
 /// Makes a command of the running program from its words. Its process ends when the node does.
 pub(crate) type ChildCommand = Rc<dyn Fn(&[&str]) -> Command>;
 /// The monitors of this member, or why they cannot be read at present.
@@ -52,7 +52,7 @@ pub trait App: Any {
     }
 
     /// Looks at a peer's message, after the core has.
-    fn on_message(&self, _node: &Node, _now: Now, _peer: PeerId, _message: &Message) {}
+    fn on_message(&self, _node: &Node, _now: Now, _peer: PeerId, _message: &PeerMessage) {}
 
     /// Adds its series to `/metrics`.
     fn write_metrics(&self, _request: &ApiRequest<'_>, _metrics: &mut MetricsWriter) {}

@@ -19,8 +19,8 @@ use hypernode_units::short_form::Purpose;
 use super::answer::{ApiResult, ask_core, no_storage_error, ok};
 use super::request::ApiRequest;
 use super::{ApiError, figures, lookup, past};
-use crate::documents::wallet::AddressBook;
-use crate::documents::{
+use crate::api_types::wallet::AddressBook;
+use crate::api_types::{
     AccountDocument, BlockDocument, BlocksDocument, FoundDocument, HeaderDocument, HeadersDocument,
     ListingDocument, MempoolDocument, RecentDocument, RoundDocument, SealDocument, TxIdDocument,
     find_member,

@@ -9,7 +9,7 @@ use serde_json::Value;
 use smol::channel::{Receiver, Sender};
 
 use super::error::ApiError;
-use crate::documents::{Invitation, ListingDocument};
+use crate::api_types::{Invitation, ListingDocument};
 
 /// Opens the backup file in a request. Returns its summary, and the wish that restores it.
 pub type BackupOpener = fn(&Value) -> Result<(Value, Value), ApiError>;
@@ -23,7 +23,7 @@ pub trait ChangeFiles {
     /// A plain function, since it takes seconds and so runs on another thread.
     fn backup_opener(&self) -> BackupOpener;
     /// Validates and stores what a new node is to join or found. It replaces an earlier wish.
-    fn save_wish(&mut self, wish: &Value) -> Result<(), ApiError>;
+    fn save_request(&mut self, wish: &Value) -> Result<(), ApiError>;
     /// Begins or continues an attempt to make that node. Returns `None` while the attempt runs,
     /// and `Restarting` once the node is made.
     fn make_node(&mut self) -> Result<Option<ChangeProgress>, ApiError>;

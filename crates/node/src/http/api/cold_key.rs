@@ -11,10 +11,10 @@ use serde::Serialize;
 
 use super::ApiError;
 use super::answer::{ApiResult, ok};
-use super::login::PasswordOrder;
+use super::login::PasswordRequest;
 use super::request::ApiRequest;
+use crate::api_types::MembersDocument;
 use crate::disk::cold_key_file;
-use crate::documents::MembersDocument;
 use crate::host::random;
 
 /// A cold key that does not count yet (`hypernode.cold_key/1`).
@@ -32,7 +32,7 @@ struct NewColdKey {
 /// Needs the password, because a cold key can take the member's place, and cannot be revoked as a
 /// token can.
 pub(crate) async fn create(request: &ApiRequest<'_>) -> ApiResult {
-    let PasswordOrder { password } = request.parse_json_body("bad_password")?;
+    let PasswordRequest { password } = request.parse_json_body("bad_password")?;
     request.check_password(&password).await?;
 
     let engine = request.engine();

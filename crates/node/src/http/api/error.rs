@@ -8,13 +8,13 @@ use hypernode_core::types::decision::BALLOT_MAX;
 use hypernode_core::types::record::{
     CONTENT_MAX, LONG_CONTENT_MAX, TOPIC_MAX, is_topic, is_topic_of_rules_2,
 };
-use hypernode_units::short_form::Ambiguous;
+use hypernode_units::short_form::AmbiguousPrefixError;
 use serde_json::json;
 
+use crate::api_types::VoteError;
 use crate::disk::lmdb::StoreError;
 use crate::disk::tokens::TokenError;
-use crate::documents::VoteError;
-use crate::engine::Failure;
+use crate::engine::CoreError;
 
 /// Why the API has refused a request, or failed to carry it out.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -249,8 +249,8 @@ impl ApiError {
     }
 }
 
-impl From<&Failure> for ApiError {
-    fn from(failure: &Failure) -> ApiError {
+impl From<&CoreError> for ApiError {
+    fn from(failure: &CoreError) -> ApiError {
         ApiError::storage_failed(failure.cause.clone(), failure.action)
     }
 }
@@ -279,9 +279,10 @@ impl From<getrandom::Error> for ApiError {
     }
 }
 
-impl From<Ambiguous> for ApiError {
-    fn from(error: Ambiguous) -> ApiError {
-        ApiError::bad_request(Ambiguous::CODE, error.0).with_advice(Ambiguous::ADVICE)
+impl From<AmbiguousPrefixError> for ApiError {
+    fn from(error: AmbiguousPrefixError) -> ApiError {
+        ApiError::bad_request(AmbiguousPrefixError::CODE, error.0)
+            .with_advice(AmbiguousPrefixError::ADVICE)
     }
 }
 

@@ -27,7 +27,7 @@ use super::node_handle::NodeHandle;
 use super::request::{ApiRequest, Query};
 use super::route::{self, Handler, JSON};
 use super::service::ApiState;
-use super::service::places::{Claimant, LongBodyPermit};
+use super::service::places::{ClientClass, LongBodyPermit};
 use super::stream::{self, RecordStream};
 use super::{body, public_list, writing};
 use crate::http::page::{self, PageFile};
@@ -256,17 +256,17 @@ impl HttpExchange<'_> {
 
     fn start_stream(&self, events: EventStream) -> Result<Reply, ApiError> {
         self.mark_long_lived(match events {
-            EventStream::Health(_) => Claimant::Service,
-            EventStream::Records(_) => Claimant::LocalProgram,
+            EventStream::Health(_) => ClientClass::Service,
+            EventStream::Records(_) => ClientClass::LocalProgram,
         })?;
         Ok(Reply::Stream(Box::new(events)))
     }
 
     /// `on_socket` is what the client counts as if it has connected there.
-    fn mark_long_lived(&self, on_socket: Claimant) -> Result<(), ApiError> {
+    fn mark_long_lived(&self, on_socket: ClientClass) -> Result<(), ApiError> {
         let claimant = match self.listener {
             Listener::Socket => on_socket,
-            Listener::Port { .. } => Claimant::Guest,
+            Listener::Port { .. } => ClientClass::Guest,
         };
         self.service.places.mark_long_lived(self.connection, claimant)
     }
@@ -372,7 +372,7 @@ impl HttpExchange<'_> {
 
     /// Lets the connection outlast a wait. Fails if too many others are waiting.
     pub fn keep_open_for(&self, wait_ms: u64) -> Result<(), ApiError> {
-        self.mark_long_lived(Claimant::LocalProgram)?;
+        self.mark_long_lived(ClientClass::LocalProgram)?;
         self.close_after(wait_ms + CONNECTION_TIMEOUT_MS);
         Ok(())
     }

@@ -12,7 +12,7 @@ use hypernode_units::date::format_to_second;
 use super::ApiError;
 use super::answer::{ApiResult, ok};
 use super::request::ApiRequest;
-use crate::documents::wallet::AddressBook;
+use crate::api_types::wallet::AddressBook;
 use crate::engine::Engine;
 
 /// Answers with the members' figures for a range of rounds, by default all sealed rounds.

@@ -13,7 +13,7 @@ use super::error::ApiError;
 use super::request::ApiRequest;
 use super::service::ApiState;
 use super::stream;
-use crate::documents::{DelegationDocument, Document, HealthEvent};
+use crate::api_types::{DelegationDocument, Document, HealthEvent};
 use crate::host::idle_pace::IdlePace;
 use crate::host::ticker::period_end;
 
@@ -111,9 +111,9 @@ fn digest_situation(service: &ApiState, verdict: &Verdict, node: Option<&Node>, 
 
         // Whose turn it is to send an alert depends on the time, so the digest does too.
         let alerts_wait_at = watchers.has_alerts_to_send(presence, now.wall).then_some(now.mono.0);
-        let wishes = (watchers.own_request(), settings.in_force().follow.clone());
+        let alert_settings = (watchers.own_request(), settings.in_force().follow.clone());
         let alerts = (alerts_wait_at, delegation);
-        (node.newest_seal().index, owner, wishes, away, presence.cut_off(), alerts)
+        (node.newest_seal().index, owner, alert_settings, away, presence.cut_off(), alerts)
     });
 
     let json = serde_json::to_vec(&(verdict.health, codes, of_node)).expect("it is plain data");

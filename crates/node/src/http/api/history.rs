@@ -8,8 +8,8 @@ use hypernode_core::types::clock::{Monotonic, Timestamp};
 
 use super::ApiContext;
 use super::error::ApiError;
+use crate::api_types::{HistoryDocument, HistoryRow};
 use crate::disk::status_history::{HOUR_MS, HOURS_KEPT, HistoryFile};
-use crate::documents::{HistoryDocument, HistoryRow};
 use crate::host::process;
 use crate::host::ticker::period_end;
 use crate::net::byte_count;

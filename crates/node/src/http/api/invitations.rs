@@ -2,7 +2,7 @@
 //! requests to join.
 
 use hypernode_core::contract::discovery::Mapping;
-use hypernode_core::contract::event::{Answer, InvitationOrder, Request};
+use hypernode_core::contract::event::{Answer, InvitationRequest, Request};
 use hypernode_core::contract::status::PortStatus;
 use hypernode_core::node::Node;
 use hypernode_core::rules::refusal::Refusal;
@@ -16,8 +16,8 @@ use serde::Serialize;
 use super::answer::{ApiResult, ask_core, no_storage_error, ok};
 use super::request::ApiRequest;
 use super::{ApiContext, ApiError};
-use crate::documents::join_line::{self, JoinLineDocument};
-use crate::documents::{
+use crate::api_types::join_line::{self, JoinLineDocument};
+use crate::api_types::{
     ENDPOINTS_MAX, EncodedInvitation, EndedInvitations, InvitationChange, InvitationDocument,
     PortDocument, one_time_key,
 };
@@ -133,9 +133,9 @@ pub(crate) async fn change_invitations(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 /// The order with which the core remembers an invitation, so that it can be revoked.
-fn remember_order(key: PublicKey, document: &InvitationDocument) -> InvitationOrder {
+fn remember_order(key: PublicKey, document: &InvitationDocument) -> InvitationRequest {
     let until_hour = document.voucher().map_or(0, |voucher| voucher.until_hour);
-    InvitationOrder::Remember(OpenInvitation { key, until_hour })
+    InvitationRequest::Remember(OpenInvitation { key, until_hour })
 }
 
 /// Makes a one-time key and answers with the complete invitation, for clients that cannot make a
@@ -210,7 +210,7 @@ fn promising_hosts(node: &Node, entry_points: &[HostPort]) -> Vec<HostPort> {
 fn plan_revocation(
     context: &ApiContext,
     change: &InvitationChange,
-) -> Result<(InvitationOrder, EndedInvitations), ApiError> {
+) -> Result<(InvitationRequest, EndedInvitations), ApiError> {
     let engine = context.engine.borrow();
     let now = context.clock.now();
     let node = engine.node()?;
@@ -239,14 +239,14 @@ fn plan_revocation(
             // We can revoke only our own invitations.
             if invited.inviter != node.public_key() {
                 let ended = EndedInvitations { revoked: 0, requests: vec![invited.request.name] };
-                return Ok((InvitationOrder::Decline(key), ended));
+                return Ok((InvitationRequest::Decline(key), ended));
             }
             vec![OpenInvitation { key, until_hour }]
         }
     };
 
     let ended = summarize_revocation(node, &invitations);
-    Ok((InvitationOrder::Revoke(invitations), ended))
+    Ok((InvitationRequest::Revoke(invitations), ended))
 }
 
 fn summarize_revocation(node: &Node, invitations: &[OpenInvitation]) -> EndedInvitations {
@@ -260,7 +260,7 @@ fn summarize_revocation(node: &Node, invitations: &[OpenInvitation]) -> EndedInv
     }
 }
 
-async fn submit_order(context: &ApiContext, order: InvitationOrder) -> Result<(), ApiError> {
+async fn submit_order(context: &ApiContext, order: InvitationRequest) -> Result<(), ApiError> {
     match ask_core(context, Request::Invitation(Box::new(order))).await? {
         Answer::Acknowledged(Ok(())) => Ok(()),
         Answer::Acknowledged(Err(Refusal::PoolFull)) => Err(ApiError::unprocessable(

@@ -60,7 +60,7 @@ pub struct Visitor {
 /// The body of `POST /login` and `POST /claim`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct PasswordOrder {
+pub struct PasswordRequest {
     pub password: String,
 }
 

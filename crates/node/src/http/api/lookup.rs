@@ -18,7 +18,7 @@ use hypernode_units::short_form::{self, LATEST, OWN_NODE, PRINTED_CHARS, Purpose
 
 use super::ApiError;
 use super::request::{ApiRequest, parse_number};
-use crate::documents::{MemberNames, SealDocument, find_member};
+use crate::api_types::{MemberNames, SealDocument, find_member};
 use crate::engine::Engine;
 
 /// Things that have both a number and a hash.

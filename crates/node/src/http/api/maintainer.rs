@@ -8,10 +8,10 @@ use super::ApiError;
 use super::answer::{ApiResult, ok};
 use super::overview::visible_health;
 use super::request::ApiRequest;
-use crate::disk::update_status::UpdateStatus;
-use crate::documents::maintainer::{
+use crate::api_types::maintainer::{
     MaintainerDocument, MaintainerInputs, PayoutFacts, TimerWallet,
 };
+use crate::disk::update_status::UpdateStatus;
 use crate::health;
 
 pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {

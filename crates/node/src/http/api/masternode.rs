@@ -13,12 +13,12 @@ use super::ApiError;
 use super::answer::{ApiResult, ask_core, ok};
 use super::request::ApiRequest;
 use super::service::ApiState;
-use crate::disk::publishers::Publishers;
-use crate::documents::change::{ChangeDocument, Situation};
-use crate::documents::wallet::ReleaseAddress;
-use crate::documents::{
+use crate::api_types::change::{ChangeDocument, Situation};
+use crate::api_types::wallet::ReleaseAddress;
+use crate::api_types::{
     GivenChange, GivenDocument, LedgerDocument, MasternodeDocument, SharesDocument,
 };
+use crate::disk::publishers::Publishers;
 use crate::engine::Engine;
 use crate::settings::pow_address::{parse_owner, parse_reward};
 

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use hypernode_core::contract::event::{Answer, Request};
 use hypernode_core::contract::status::Status;
 use hypernode_core::node::{Node, OutageView, SwitchStatus};
-use hypernode_core::rules::quorum::is_two_thirds;
+use hypernode_core::rules::quorum::exceeds_two_thirds;
 use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::REGISTRY_MAX;
@@ -22,11 +22,11 @@ use super::answer::{ApiResult, ask_core, no_storage_error, ok};
 use super::node_handle::NodeHandle;
 use super::request::{ApiRequest, saturating_usize};
 use super::{ApiContext, ApiError, lookup};
-use crate::documents::wallet::AddressBook;
-use crate::documents::{
-    DelegationDocument, LineDocument, ListingDocument, MemberNames, MemberQuery, MembersDocument,
-    OutagesDocument, RecoveryOrder, VoteError, VoteOrder, WantedDecision, WatchDocument,
-    WatchOrder, find_member,
+use crate::api_types::wallet::AddressBook;
+use crate::api_types::{
+    BallotRequest, DelegationDocument, LineDocument, ListingDocument, MemberNames, MemberQuery,
+    MembersDocument, OutagesDocument, RecoveryRequest, VoteError, WantedDecision, WatchDocument,
+    WatchRequest, find_member,
 };
 
 /// The members, and what they are deciding.
@@ -104,7 +104,7 @@ pub(crate) fn serve_absent_members(request: &ApiRequest<'_>) -> ApiResult {
 /// Takes a watcher's report, and answers with the members that are away and the notices that it
 /// must send.
 pub(crate) async fn poll_outage_alerts(request: &ApiRequest<'_>) -> ApiResult {
-    let mut order: WatchOrder = request.parse_json_body("bad_watch")?;
+    let mut order: WatchRequest = request.parse_json_body("bad_watch")?;
     if request.query.is_set("memory_lost") {
         request.service.damaged_files.borrow_mut().note_watcher_loss(request.now().mono);
     }
@@ -153,7 +153,7 @@ pub(crate) async fn poll_outage_alerts(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Votes for a decision, or takes the vote back.
 pub(crate) async fn vote(request: &ApiRequest<'_>) -> ApiResult {
-    let mut order: VoteOrder = request.parse_json_body("bad_vote")?;
+    let mut order: BallotRequest = request.parse_json_body("bad_vote")?;
 
     let vote = {
         let engine = request.engine();
@@ -250,7 +250,7 @@ fn check_upgrade(
 /// The checkpoint with which the network goes on without some members. It does not count until the
 /// network file lists it.
 pub(crate) async fn build_recovery_checkpoint(request: &ApiRequest<'_>) -> ApiResult {
-    let RecoveryOrder { gone } = request.parse_json_body("bad_recovery")?;
+    let RecoveryRequest { gone } = request.parse_json_body("bad_recovery")?;
     let listing = recovery_checkpoint(request.context(), &gone).await?.ok_or_else(|| {
         let message = "this node does not have a whole round of blocks after the last seal yet";
         let action = "ask again in a round; `hypernode status` says whether it forges";
@@ -355,7 +355,7 @@ fn check_remaining_voters(
         }
     }
 
-    if is_two_thirds(remaining_weight, total_weight) {
+    if exceeds_two_thirds(remaining_weight, total_weight) {
         // If the network file lists the newest seal with new voters, a recovery has just been made.
         let last =
             network.listed(node.status(now).seal.index).filter(|listed| listed.voters.is_some());
@@ -395,7 +395,7 @@ fn check_remaining_voters(
         }
     }
 
-    if !is_two_thirds(running_weight, staying_weight) {
+    if !exceeds_two_thirds(running_weight, staying_weight) {
         let message =
             format!("too few of those who stay are running; missing: {}", missing.join(", "));
         let action = "wait until they run, or name them too if they are gone for good";

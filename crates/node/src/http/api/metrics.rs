@@ -20,10 +20,10 @@ use super::answer::ApiResult;
 use super::history::SEAL_DELAY_BUCKETS_MS;
 use super::request::ApiRequest;
 use super::service::ApiState;
-use crate::archive::state::ArchiveState;
-use crate::documents::{
+use crate::api_types::{
     Attendance, MasternodeDocument, MemberDocument, MemberNames, MemberState, MembersDocument,
 };
+use crate::archive::state::ArchiveState;
 use crate::host::process;
 use crate::net::byte_count;
 

@@ -21,13 +21,13 @@ use super::change_state::{ChangeProgress, ChangeState};
 use super::node_handle::NodeHandle;
 use super::request::ApiRequest;
 use super::{ApiError, ApiState, members};
+use crate::api_types::{Invitation, find_member};
 use crate::disk::carried_evidence::CarriedEvidence;
 use crate::disk::file_io::default_unless_shortage;
 use crate::disk::json_file;
 use crate::disk::repair_request::RepairRequest;
 use crate::disk::restore_file::PendingRestore;
 use crate::disk::small_file::SmallFile;
-use crate::documents::{Invitation, find_member};
 
 /// A file in the data directory, with the members that are gone and lack our vote to drop them.
 pub const MEMBERS_TO_DROP_FILE: &str = "members-to-drop.json";
@@ -43,7 +43,7 @@ type StepResult = Result<Option<ChangeProgress>, ApiError>;
 /// The body of `POST /v1/node`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct NodeOrder {
+struct NodeChangeRequest {
     action: NodeAction,
     /// The page's password. Only `start_over`, `go_on_without` and `sign_again` need it.
     #[serde(default)]
@@ -92,7 +92,7 @@ pub(super) async fn preview(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Begins a change in place of the one that is under way, or cancels that.
 pub(super) async fn begin(request: &ApiRequest<'_>) -> ApiResult {
-    let NodeOrder { action, password, wish, new_key, gone } =
+    let NodeChangeRequest { action, password, wish, new_key, gone } =
         request.parse_json_body("bad_change")?;
     if matches!(action, NodeAction::StartOver | NodeAction::GoOnWithout | NodeAction::SignAgain) {
         check_owner(request, &password).await?;
@@ -198,7 +198,7 @@ async fn take_wish(
         files.plan_newer_line(line)?;
         return Ok(ChangeState::Restarting);
     }
-    files.save_wish(&wish)?;
+    files.save_request(&wish)?;
     Ok(ChangeState::Working)
 }
 

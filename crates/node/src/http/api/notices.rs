@@ -7,14 +7,14 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::PublicKey;
 use hypernode_notices::count::find_own_answer;
 use hypernode_notices::document::{
-    NoticeChange, NoticeOrder, NoticeText, NoticesDocument, OrderOutcome, PostingDocument,
+    NoticeChange, NoticeOutcome, NoticeRequest, NoticeText, NoticesDocument, PostingDocument,
     ShownNotice,
 };
 use hypernode_notices::history::{History, Readers, lacks_records};
 use hypernode_notices::list_change::list_changes;
 use hypernode_notices::notice::{Notice, list_changed_words};
-use hypernode_notices::orders::{Decision, ReaderView, decide_answer};
 use hypernode_notices::refusal::Refusal;
+use hypernode_notices::requests::{Decision, ReaderView, decide_answer};
 use hypernode_notices::standing::{OPEN_POLLS_MAX, Posting};
 use hypernode_notices::timing::takes_answers;
 use hypernode_rewards::plan::is_reader;
@@ -24,7 +24,7 @@ use super::error::redact_storage_error;
 use super::request::ApiRequest;
 use super::service::notices::{read_view, to_orders};
 use super::{ApiError, writing};
-use crate::documents::MemberNames;
+use crate::api_types::MemberNames;
 
 const SCHEMA: &str = "hypernode.notices/1";
 /// How long a request counts before it answers without a result. The next one goes on from there.
@@ -78,11 +78,11 @@ fn describe_for_visitor(
 
 /// Writes a reader's statement or a holder's answer, and answers like [`show`].
 pub(super) async fn change(request: &ApiRequest<'_>) -> ApiResult {
-    let order: NoticeOrder = request.parse_json_body("bad_notice")?;
+    let order: NoticeRequest = request.parse_json_body("bad_notice")?;
     // Two orders at once would each be decided without the records of the other.
     let writing = request.service.notice_writer.lock().await;
     let Decision { id, records } = match &order {
-        NoticeOrder::Answer { id, answer } => decide_on_answer(request, id, *answer)?,
+        NoticeRequest::Answer { id, answer } => decide_on_answer(request, id, *answer)?,
         order => decide_as_reader(request, order)?,
     };
 
@@ -93,11 +93,11 @@ pub(super) async fn change(request: &ApiRequest<'_>) -> ApiResult {
     drop(writing);
 
     let mut changed_words = Vec::new();
-    if let NoticeOrder::Post { text, answers, .. } = &order {
+    if let NoticeRequest::Post { text, answers, .. } = &order {
         changed_words.extend(list_changed_words(text));
         changed_words.extend(answers.iter().flat_map(|answer| list_changed_words(answer)));
     }
-    let outcome = Some(OrderOutcome { id, is_repeat, changed_words });
+    let outcome = Some(NoticeOutcome { id, is_repeat, changed_words });
     ok(SCHEMA, NoticesDocument { outcome, ..describe_for_owner(request).await? })
 }
 
@@ -119,7 +119,7 @@ fn decide_on_answer(
     decide_answer(poll, answer, earlier.index, &node.network().clock, now).map_err(refuse)
 }
 
-fn decide_as_reader(request: &ApiRequest<'_>, order: &NoticeOrder) -> Result<Decision, ApiError> {
+fn decide_as_reader(request: &ApiRequest<'_>, order: &NoticeRequest) -> Result<Decision, ApiError> {
     let engine = request.engine();
     let node = engine.node()?;
     let view = read_view(&engine, node, request.now().wall)?.map_err(refuse)?;
@@ -289,6 +289,6 @@ fn describe_posting(
         missing: posting.missing(needed),
         declined_by: posting.declined_by.iter().map(name).collect(),
         waits_here: view.waits_here(posting),
-        obstacle: view.find_obstacle(posting).map(|refusal| refusal.to_string()),
+        obstacle: view.find_refusal(posting).map(|refusal| refusal.to_string()),
     }
 }

@@ -18,11 +18,11 @@ use super::answer::{ApiResult, ok, status_code};
 use super::error::redact_storage_error;
 use super::request::ApiRequest;
 use super::{masternode, public_list};
-use crate::disk::status_history::HOURS_KEPT;
-use crate::documents::{
+use crate::api_types::{
     AwayDocument, DaysDocument, HaltDocument, MemberNames, OverviewDocument, PeersDocument,
     StatusDocument, TaskReport, WatchDocument, find_member, redact_for_public,
 };
+use crate::disk::status_history::HOURS_KEPT;
 use crate::health;
 use crate::host::process;
 use crate::settings::contact::why_unusable;

@@ -8,7 +8,7 @@ use super::error::redact_storage_error;
 use super::request::{ApiRequest, Query, saturating_usize};
 use super::service::ApiState;
 use super::{ApiError, notices};
-use crate::documents::public_list::{PublicList, SEARCH_BYTES_MAX, Selection};
+use crate::api_types::public_list::{PublicList, SEARCH_BYTES_MAX, Selection};
 
 const ROWS_DEFAULT: u64 = 25;
 const ROWS_MAX: u64 = 500;

@@ -15,7 +15,7 @@ use hypernode_units::short_form::Purpose;
 use super::answer::{ApiResult, ok};
 use super::request::{ApiRequest, Query, parse_number, saturating_usize};
 use super::{ApiContext, ApiError, lookup, past};
-use crate::documents::find_member;
+use crate::api_types::find_member;
 
 /// The most records that a query can ask for.
 const RECORDS_PER_QUERY_MAX: u64 = 1_000;

@@ -9,7 +9,7 @@ use super::ApiError;
 use super::answer::{ApiResult, ask_core, ok};
 use super::masternode::{self, find_holder};
 use super::request::ApiRequest;
-use crate::documents::change::{ChangeOrder, Obstacle, Situation, plan};
+use crate::api_types::change::{ChangeRefusal, ChangeRequest, Situation, plan};
 use crate::settings::change::{ChangeGoal, ChangeKind};
 use crate::settings::pow_address::parse_reward;
 
@@ -20,7 +20,7 @@ pub(crate) fn preview(request: &ApiRequest<'_>) -> ApiResult {
     let kind = serde_json::from_slice(name.to_string().as_bytes()).map_err(|_| {
         ApiError::bad_query("kind must be new_board, stolen, top_up, reward or leave")
     })?;
-    let order = ChangeOrder {
+    let order = ChangeRequest {
         kind: Some(kind),
         weight: query.number("weight").map(|weight| u8::try_from(weight).unwrap_or(u8::MAX)),
         reward: query.text("reward")?,
@@ -34,7 +34,7 @@ pub(crate) fn preview(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Begins a change, or ends the guidance. Answers like `GET /v1/masternode`.
 pub(crate) async fn choose(request: &ApiRequest<'_>) -> ApiResult {
-    let order: ChangeOrder = request.parse_json_body("bad_change")?;
+    let order: ChangeRequest = request.parse_json_body("bad_change")?;
     match order.kind {
         Some(kind) => begin(request, kind, order)?,
         None => end(request)?,
@@ -45,7 +45,7 @@ pub(crate) async fn choose(request: &ApiRequest<'_>) -> ApiResult {
     masternode::show(request)
 }
 
-fn begin(request: &ApiRequest<'_>, kind: ChangeKind, order: ChangeOrder) -> Result<(), ApiError> {
+fn begin(request: &ApiRequest<'_>, kind: ChangeKind, order: ChangeRequest) -> Result<(), ApiError> {
     let settings = &request.handle.settings;
     let (mut situation, mut goal) = prepare(request, kind, order)?;
     let (owner, reward) = situation.adopt(&goal);
@@ -101,7 +101,7 @@ fn find_open_reward_change(request: &ApiRequest<'_>) -> Result<Option<ChangeGoal
 fn prepare(
     request: &ApiRequest<'_>,
     kind: ChangeKind,
-    mut order: ChangeOrder,
+    mut order: ChangeRequest,
 ) -> Result<(Situation, ChangeGoal), ApiError> {
     let holder = find_holder(request)?;
     let engine = request.engine();
@@ -121,8 +121,9 @@ fn prepare(
     let given = request.handle.settings.registration();
     let named = order.old_node.as_deref();
     let situation = Situation::gather(engine.node()?, network, &holder, &given, None, named);
-    let goal = situation
-        .make_goal(kind, &order)
-        .map_err(|Obstacle { code, message, action }| ApiError::conflict(code, message, action))?;
+    let goal =
+        situation.make_goal(kind, &order).map_err(|ChangeRefusal { code, message, action }| {
+            ApiError::conflict(code, message, action)
+        })?;
     Ok((situation, goal))
 }

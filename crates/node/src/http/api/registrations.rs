@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hypernode_core::coin::registry::ledger::LedgerFollower;
-use hypernode_core::contract::ledger_news::LedgerFault;
-use hypernode_core::contract::tables::{self, Reader};
+use hypernode_core::contract::ledger_news::LedgerError;
+use hypernode_core::contract::tables::{self, DbView};
 use hypernode_core::types::clock::{Round, Slot};
-use hypernode_rewards::announced::Obstacle;
+use hypernode_rewards::announced::PayoutRefusal;
 use hypernode_rewards::registrations::{
     LEAVING_ROUNDS, LedgerSource, RegistrationSpan, RegistrationsDocument, SealCutoffs,
 };
@@ -27,7 +27,7 @@ pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
     let network = engine.network();
     require_coin(&engine)?;
     if !engine.has_ledger() {
-        let obstacle = Obstacle::NoLedger;
+        let obstacle = PayoutRefusal::NoLedger;
         return Err(ApiError::unprocessable(
             obstacle.code(),
             obstacle.message(),
@@ -63,7 +63,7 @@ pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 fn list_sealed_rounds(
-    db: &dyn Reader,
+    db: &dyn DbView,
     from: Round,
     is_wanted: impl Fn(Round) -> bool,
 ) -> Vec<Round> {
@@ -73,7 +73,7 @@ fn list_sealed_rounds(
     sealed.take_while(|round| is_wanted(*round)).take(SEALS_PER_ANSWER_MAX).collect()
 }
 
-fn first_sealed_round_from(db: &dyn Reader, from: Round) -> Option<Round> {
+fn first_sealed_round_from(db: &dyn DbView, from: Round) -> Option<Round> {
     Some(tables::counted_rounds_from(db, from)?.0)
 }
 
@@ -124,7 +124,7 @@ fn unread_error(ledger: &LedgerFollower) -> ApiError {
     ApiError::unavailable("ledger_unread", message, advice)
 }
 
-fn fault_error(fault: &LedgerFault) -> ApiError {
+fn fault_error(fault: &LedgerError) -> ApiError {
     let message = format!("this node cannot say who has sold: {fault}");
     ApiError::unavailable("ledger_unread", message, fault.action())
 }

@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 
 use super::access::{Access, AuthorizedClient};
 use super::service::ApiState;
-use super::service::places::Claimant;
+use super::service::places::ClientClass;
 use super::{ApiContext, ApiError, NodeHandle, body};
 use crate::disk::restore_file::LastBackup;
 use crate::engine::Engine;
@@ -82,7 +82,7 @@ impl ApiRequest<'_> {
     /// already.
     pub fn mark_long_lived(&self) -> Result<(), ApiError> {
         let is_on_socket = self.client.access == Access::Owner;
-        let claimant = if is_on_socket { Claimant::Service } else { Claimant::Guest };
+        let claimant = if is_on_socket { ClientClass::Service } else { ClientClass::Guest };
         self.service.places.mark_long_lived(self.connection, claimant)
     }
 

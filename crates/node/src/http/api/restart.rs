@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hypernode_core::contract::event::{Input, Request};
-use hypernode_core::node::{Node, RestartRefusal, Sealing, Standstill};
+use hypernode_core::node::{Node, RestartRefusal, SealingState, Standstill};
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::{Registered, Voter};
@@ -17,21 +17,21 @@ use hypernode_units::number::format_count;
 use super::ApiError;
 use super::answer::{ApiResult, ask_core, ok};
 use super::request::ApiRequest;
-use crate::documents::keepers::{RestartDocument, RestartOrder, VoteChanges};
-use crate::documents::{VoterDocument, find_member};
+use crate::api_types::keepers::{RestartDocument, RestartRequest, VoteChanges};
+use crate::api_types::{VoterDocument, find_member};
 
 /// For so many seals after a restart, a keeper who tries another one is told that it is done.
 const SEALS_OF_RECENT_RESTART: u64 = 24;
 
 /// Drafts a restart, or takes a signed one and passes it to the core.
 pub(crate) async fn draft_or_submit(request: &ApiRequest<'_>) -> ApiResult {
-    let order: RestartOrder = request.parse_json_body("bad_restart")?;
+    let order: RestartRequest = request.parse_json_body("bad_restart")?;
     if let Some(restart) = &order.restart {
         check_signatures(restart, request.engine().network())?;
     }
     let document = examine(request, &order).await?;
     if let Some(restart) = order.restart {
-        hand_in(request, Input::Restart(Box::new(restart.clone()))).await?;
+        submit_input(request, Input::Restart(Box::new(restart.clone()))).await?;
         if !is_followed(&restart, request.engine().network()) {
             let message = "this node does not follow the restart, since a trust list or another \
                            restart came first";
@@ -48,7 +48,7 @@ pub(crate) async fn check(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 /// Gives the core an input, and returns when its result is on disk.
-pub(super) async fn hand_in(request: &ApiRequest<'_>, input: Input) -> Result<(), ApiError> {
+pub(super) async fn submit_input(request: &ApiRequest<'_>, input: Input) -> Result<(), ApiError> {
     request.handle.engine_mut().tell(input);
     // The core gets the input before this request.
     ask_core(request.context(), Request::Heartbeat).await?;
@@ -59,7 +59,7 @@ pub(super) async fn hand_in(request: &ApiRequest<'_>, input: Input) -> Result<()
 /// is asked to forge one, so that a later attempt succeeds.
 async fn examine(
     request: &ApiRequest<'_>,
-    order: &RestartOrder,
+    order: &RestartRequest,
 ) -> Result<RestartDocument, ApiError> {
     let mut left_out = Vec::new();
     // The engine is borrowed only inside this block, since a borrow must not cross an `await`.
@@ -123,7 +123,7 @@ fn bare_document(restart: Restart, network: &Network) -> RestartDocument {
 
 /// Tells a keeper who comes too early from one who comes too late.
 fn not_stalled_error(node: &Node, now: Timestamp) -> ApiError {
-    let Sealing { newest, stalls_at } = Sealing::of(node);
+    let SealingState { newest, stalls_at } = SealingState::of(node);
     let mut message = format!(
         "seals have not stalled: the newest is seal {}, of round {}",
         newest.index, newest.round
@@ -336,7 +336,7 @@ mod tests {
                 signatures: keys[..9].iter().map(|key| (*key, Signature([1; 64]))).collect(),
             };
             let without = others.iter().map(|key| network.address_of(key).to_string()).collect();
-            let order = RestartOrder { restart: Some(restart), force: true, without };
+            let order = RestartRequest { restart: Some(restart), force: true, without };
             let bytes = serde_json::to_vec(&order).unwrap().len();
             assert!(bytes <= LONG_BODY_BYTES_MAX, "{bytes} bytes with {kept} voters");
         }

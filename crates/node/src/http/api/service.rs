@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use hypernode_core::coin::registry::leavers::Departures;
 use hypernode_core::coin::registry::ledger::describe_excess_memory;
-use hypernode_core::contract::tables::Reader;
+use hypernode_core::contract::tables::DbView;
 use hypernode_core::report::health::Reason;
 use hypernode_core::types::clock::{Height, Monotonic};
 use hypernode_core::types::point::SealRef;
@@ -19,13 +19,13 @@ use super::error::ApiError;
 use super::history::StatusHistory;
 use super::login::Login;
 use super::{ApiContext, MountedApp, NodeHandle};
+use crate::api_types::public_list::PublicList;
+use crate::api_types::{HealthEvent, OverviewCache, SharesDocument};
 use crate::disk::backup_file::CarriedMonitor;
 use crate::disk::lmdb::StoreError;
 use crate::disk::restore_file::PendingRestore;
 use crate::disk::tokens::TokenFile;
 use crate::disk::{ledger, update_status};
-use crate::documents::public_list::PublicList;
-use crate::documents::{HealthEvent, KeptCounts, SharesDocument};
 use crate::engine::Engine;
 use crate::health;
 use crate::health::machine::MachineHealth;
@@ -35,7 +35,7 @@ use crate::settings::value::HttpPortConfig;
 use block_cache::BlockCache;
 use notices::NoticeCache;
 use payouts::Payouts;
-use places::Places;
+use places::ConnectionPools;
 use sealed_answers::SealedAnswers;
 use traffic::RecentTraffic;
 
@@ -66,7 +66,7 @@ pub struct ApiState {
     pub(super) notice_writer: Mutex<()>,
     departures: RefCell<Departures>,
     pub change: NodeChange,
-    pub(super) places: Places,
+    pub(super) places: ConnectionPools,
     pub apps: Vec<MountedApp>,
     pub(super) page: PageFiles,
     /// Where the updater leaves its status.
@@ -79,7 +79,7 @@ pub struct ApiState {
     sealed_height: Cell<Height>,
     last_round_seal_index: Cell<u64>,
     seal_signal: Signal,
-    pub(super) counts: KeptCounts,
+    pub(super) counts: OverviewCache,
     /// The newest event of the streams of health, and until when it holds.
     pub(super) health_event: Cell<Option<(HealthEvent, Monotonic)>>,
     /// When the problems in the health reports were last looked for.
@@ -110,7 +110,7 @@ impl ApiState {
             notice_writer: Mutex::new(()),
             departures: RefCell::default(),
             change: NodeChange::new(),
-            places: Places::new(),
+            places: ConnectionPools::new(),
             page: PageFiles::with_screens(apps.iter().filter_map(|mounted| mounted.app.screen())),
             apps,
             updater_dir: update_status::DIRECTORY.into(),
@@ -121,7 +121,7 @@ impl ApiState {
             sealed_height: Cell::default(),
             last_round_seal_index: Cell::default(),
             seal_signal: Signal::default(),
-            counts: KeptCounts::default(),
+            counts: OverviewCache::default(),
             health_event: Cell::default(),
             health_checked_at: Cell::default(),
             handle: Rc::new(handle),
@@ -158,7 +158,7 @@ impl ApiState {
     pub(super) fn read_with_departures<T>(
         &self,
         engine: &Engine,
-        read: impl FnOnce(&dyn Reader, &mut Departures) -> T,
+        read: impl FnOnce(&dyn DbView, &mut Departures) -> T,
     ) -> Result<T, StoreError> {
         let mut departures = self.departures.take();
         let found = engine.read(|db| read(db, &mut departures))?;

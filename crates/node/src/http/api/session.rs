@@ -3,7 +3,7 @@
 use serde::Deserialize;
 
 use super::answer::{ApiResult, ok};
-use super::login::PasswordOrder;
+use super::login::PasswordRequest;
 use super::request::ApiRequest;
 
 const SESSION_SCHEMA: &str = "hypernode.session/1";
@@ -23,7 +23,7 @@ pub(crate) fn serve_state(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 pub(crate) async fn log_in(request: &ApiRequest<'_>) -> ApiResult {
-    let PasswordOrder { password } = request.parse_json_body("bad_password")?;
+    let PasswordRequest { password } = request.parse_json_body("bad_password")?;
     ok(SESSION_SCHEMA, request.service.login()?.log_in(request.client.visitor, &password).await?)
 }
 
@@ -41,7 +41,7 @@ pub(crate) fn log_out(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 pub(crate) async fn claim(request: &ApiRequest<'_>) -> ApiResult {
-    let PasswordOrder { password } = request.parse_json_body("bad_password")?;
+    let PasswordRequest { password } = request.parse_json_body("bad_password")?;
     ok(SESSION_SCHEMA, request.service.login()?.claim(request.client.visitor, &password).await?)
 }
 

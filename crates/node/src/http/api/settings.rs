@@ -38,7 +38,7 @@ struct SettingsDocument {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct QrOrder {
+struct QrRequest {
     text: String,
 }
 
@@ -150,7 +150,7 @@ fn bad_value_error(code: &'static str, why: String) -> ApiError {
 }
 
 pub(crate) async fn encode_qr_code(request: &ApiRequest<'_>) -> ApiResult {
-    let QrOrder { text } = request.parse_json_body("bad_text")?;
+    let QrRequest { text } = request.parse_json_body("bad_text")?;
     if !(1..=QR_TEXT_BYTES_MAX).contains(&text.len()) {
         let message = format!("the text of a QR code has 1 to {QR_TEXT_BYTES_MAX} bytes");
         return Err(ApiError::bad_request("bad_text", message));

@@ -1,7 +1,7 @@
 //! The routes that stamp a file, check its proof, and give the network file with which others check
 //! it. The stamped file stays with the client, which sends only its digest.
 
-use hypernode_core::contract::event::WriteOrder;
+use hypernode_core::contract::event::WriteRequest;
 use hypernode_core::rules::proof::{Proof, ProofError, Root};
 use hypernode_core::search::record::NewRecord;
 use hypernode_core::types::clock::Timestamp;
@@ -13,18 +13,18 @@ use serde::{Deserialize, Serialize};
 use super::answer::{ApiResult, ok};
 use super::request::ApiRequest;
 use super::{ApiError, chain, records, writing};
-use crate::documents::{Verified, stamp_record};
+use crate::api_types::{Verified, stamp_record};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct StampOrder {
+struct StampRequest {
     /// The file's BLAKE2b digest of 32 bytes.
     digest: Hash,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct VerifyOrder {
+struct VerifyRequest {
     /// The file's BLAKE2b digest of 32 bytes.
     digest: Hash,
     proof: String,
@@ -48,10 +48,10 @@ struct NetworkFileDocument {
 /// Writes a digest, and answers with its proof once that exists. The record's text is its
 /// idempotency key, as in `hypernode stamp`, so a client can repeat the request until then.
 pub(crate) async fn stamp(request: &ApiRequest<'_>) -> ApiResult {
-    let StampOrder { digest } = request.parse_json_body("bad_digest")?;
+    let StampRequest { digest } = request.parse_json_body("bad_digest")?;
     let NewRecord { topic, content, number } = stamp_record(digest);
     let key = Some(writing::idempotency_key(content.as_bytes()).into());
-    let order = WriteOrder { topic, content, number, key };
+    let order = WriteRequest { topic, content, number, key };
     let number = writing::submit(request.context(), vec![order], false).await?.first_number();
     let document = request.handle.throttle(|| describe_stamp(request, number)).await?;
     ok("hypernode.stamping/1", document)
@@ -76,7 +76,7 @@ fn describe_stamp(request: &ApiRequest<'_>, number: u64) -> Result<StampingDocum
 }
 
 pub(crate) async fn verify(request: &ApiRequest<'_>) -> ApiResult {
-    let VerifyOrder { digest, proof } = request.parse_json_body("bad_proof")?;
+    let VerifyRequest { digest, proof } = request.parse_json_body("bad_proof")?;
     let given = request.handle.compute(move || find_proof(&proof)).await?;
     let renewed = request.handle.throttle(|| renew_if_outdated(request, &given)).await;
 

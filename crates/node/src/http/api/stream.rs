@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use hyper::StatusCode;
 use hypernode_core::contract::snapshot::calls_gone_below;
-use hypernode_core::contract::tables::{self, Reader};
+use hypernode_core::contract::tables::{self, DbView};
 use hypernode_core::node::Node;
 use hypernode_core::records::filter::Filter;
 use hypernode_core::search::record::RecordDocument;
@@ -29,7 +29,7 @@ use super::service::ApiState;
 use super::service::block_cache::{self, RecordEvent};
 use super::service::places::LONG_LIVED_CONNECTIONS_MAX;
 use super::{past, records};
-use crate::documents::Document;
+use crate::api_types::Document;
 
 pub(crate) const MEDIA_TYPE: &str = "text/event-stream";
 /// A client that reads nothing for this long is disconnected. It can resume from its last id.
@@ -233,7 +233,7 @@ impl RecordStream {
 
     /// Reads one piece of events from the sealed blocks, and moves the stream's position past them.
     /// Returns `None` if something that the client needs is pruned.
-    fn read_blocks(&mut self, service: &ApiState, db: &dyn Reader, node: &Node) -> Option<Vec<u8>> {
+    fn read_blocks(&mut self, service: &ApiState, db: &dyn DbView, node: &Node) -> Option<Vec<u8>> {
         require_unpruned_calls(db, &self.filter, self.at.height).ok()?;
         let search = RecordSearch::new(db, node, &self.filter);
         let end = node.sealed_height().next();
@@ -277,7 +277,7 @@ impl RecordStream {
 
 /// Fails if calls of the wanted topic from a height on are pruned, since a program must not miss
 /// any.
-fn require_unpruned_calls(db: &dyn Reader, filter: &Filter, from: Height) -> Result<(), ApiError> {
+fn require_unpruned_calls(db: &dyn DbView, filter: &Filter, from: Height) -> Result<(), ApiError> {
     let gone = filter.topic.as_ref().map_or(Height(0), |topic| calls_gone_below(db, topic));
     if from < gone {
         let message = format!("the calls of this topic below block {gone} are pruned");
@@ -286,7 +286,7 @@ fn require_unpruned_calls(db: &dyn Reader, filter: &Filter, from: Height) -> Res
     Ok(())
 }
 
-fn block_events(db: &dyn Reader, node: &Node, height: Height) -> Rc<[RecordEvent]> {
+fn block_events(db: &dyn DbView, node: &Node, height: Height) -> Rc<[RecordEvent]> {
     let records = RecordSearch::new(db, node, &Filter::default()).records_at(height);
     let positions = (1..).map(|records_passed| StreamPosition { height, records_passed });
     records.into_iter().zip(positions).map(|(record, id)| record_event(record, id)).collect()

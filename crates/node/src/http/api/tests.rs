@@ -19,12 +19,12 @@ use hypernode_core::types::{codec, hex};
 use serde_json::Value;
 
 use super::*;
-use crate::engine::Parts;
+use crate::engine::EngineParts;
 use crate::engine::tests::parts;
 use crate::http::client;
 
 /// The API's view of a node that is opened from `parts`.
-pub(super) fn context(parts: Parts, submissions: Sender<Submission>) -> ApiContext {
+pub(super) fn context(parts: EngineParts, submissions: Sender<Submission>) -> ApiContext {
     let clock = Rc::new(SystemClock::start());
     let engine = Rc::new(RefCell::new(Engine::open(parts, clock.now()).expect("it opens")));
     ApiContext { engine, clock, refused: Refused::default(), submissions }

@@ -6,7 +6,7 @@
 use super::answer::{ApiResult, ok};
 use super::error::ApiError;
 use super::request::ApiRequest;
-use crate::documents::{NewToken, Token, TokenOrder, TokensDocument};
+use crate::api_types::{NewToken, Token, TokenRequest, TokensDocument};
 
 /// Lists all tokens, without their secrets.
 pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
@@ -19,20 +19,20 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
 /// Creates, accepts or revokes a token.
 pub(crate) fn create_or_revoke(request: &ApiRequest<'_>) -> ApiResult {
     match request.parse_json_body("bad_token_order")? {
-        TokenOrder::New { write: true, write_data: true, .. } => {
+        TokenRequest::New { write: true, write_data: true, .. } => {
             Err(ApiError::bad_request("bad_token_order", "write and write_data exclude each other"))
         }
-        TokenOrder::New { name, write, write_data } => {
+        TokenRequest::New { name, write, write_data } => {
             let known = Token { name, write, write_data, created: request.now().wall };
             let token = request.service.tokens()?.add(known.clone())?;
             ok("hypernode.token/1", NewToken { known, token })
         }
-        TokenOrder::Accept { name, token, write_data } => {
+        TokenRequest::Accept { name, token, write_data } => {
             let known = Token { name, write: false, write_data, created: request.now().wall };
             request.service.tokens()?.accept(known, &token)?;
             list(request)
         }
-        TokenOrder::Revoke { name } => {
+        TokenRequest::Revoke { name } => {
             request.service.tokens()?.revoke(&name)?;
             list(request)
         }

@@ -8,7 +8,7 @@ use hypernode_core::types::network::trust_list::{ListRefusal, RestartRisk, Signe
 use super::answer::{ApiResult, ok};
 use super::request::ApiRequest;
 use super::{ApiError, restart};
-use crate::documents::keepers::{MemberElsewhere, TrustDocument};
+use crate::api_types::keepers::{MemberElsewhere, TrustDocument};
 
 pub(super) fn show(request: &ApiRequest<'_>) -> ApiResult {
     let engine = request.engine();
@@ -73,7 +73,7 @@ pub(super) async fn submit(request: &ApiRequest<'_>) -> ApiResult {
         let action = "sign it with `hypernode network trust --file FILE --key KEY`";
         return Err(ApiError::unprocessable("unsigned", message, action));
     }
-    restart::hand_in(request, Input::TrustList(Box::new(signed.clone()))).await?;
+    restart::submit_input(request, Input::TrustList(Box::new(signed.clone()))).await?;
     if !signed.is_in_force_on(request.engine().network()) {
         let message = "another list came first, or the node has no room for more lists";
         return Err(ApiError::conflict("not_taken", message, "see `hypernode network trust`"));

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use hyper::StatusCode;
 use hypernode_core::contract::event::{
-    Answer, IdempotencyKey, Input, Request, WriteOrder, WriteRefusal,
+    Answer, IdempotencyKey, Input, Request, WriteRefusal, WriteRequest,
 };
 use hypernode_core::node::Node;
 use hypernode_core::records::own_records;
@@ -115,7 +115,7 @@ pub(crate) async fn write(
     let mut orders = Vec::with_capacity(list.len());
     for (position, NewRecord { topic, content, number }) in (0..).zip(list) {
         let key = key.map(|key| record_key(key, position, expires));
-        orders.push(WriteOrder { topic, content, number, key });
+        orders.push(WriteRequest { topic, content, number, key });
     }
     submit(context, orders, is_list).await
 }
@@ -146,7 +146,7 @@ pub(crate) fn idempotency_key(key: &[u8]) -> Hash {
 /// Submits records to the core, which writes all or none.
 pub async fn submit(
     context: &ApiContext,
-    orders: Vec<WriteOrder>,
+    orders: Vec<WriteRequest>,
     is_list_request: bool,
 ) -> Result<AcceptedRecords, ApiError> {
     let keys = orders.iter().map(|order| order.key).collect();

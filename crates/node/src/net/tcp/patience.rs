@@ -18,9 +18,9 @@ const SLOW_ENDPOINTS_MAX: usize = 256;
 
 /// The endpoints whose last handshake has timed out, oldest first, each with its next timeout.
 #[derive(Default)]
-pub(crate) struct Patience(RefCell<VecDeque<(Endpoint, Duration)>>);
+pub(crate) struct HandshakeTimeouts(RefCell<VecDeque<(Endpoint, Duration)>>);
 
-impl Patience {
+impl HandshakeTimeouts {
     pub(super) fn timeout_for(&self, endpoint: Endpoint) -> Duration {
         let slow = self.0.borrow();
         let found = slow.iter().find(|(listed, _)| *listed == endpoint);
@@ -54,7 +54,7 @@ mod tests {
 
     #[test]
     fn timeout_doubles_up_to_the_cap_for_the_slow_endpoint_only() {
-        let patience = Patience::default();
+        let patience = HandshakeTimeouts::default();
         let seconds = |port| patience.timeout_for(endpoint(port)).as_secs();
         for expected in [5, 10, 20, 20] {
             assert_eq!((seconds(1), seconds(2)), (expected, 5));
@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn oldest_slow_endpoint_is_forgotten_when_there_are_too_many() {
-        let patience = Patience::default();
+        let patience = HandshakeTimeouts::default();
         (0..).take(SLOW_ENDPOINTS_MAX + 1).for_each(|port| patience.on_timeout(endpoint(port)));
         assert_eq!([0, 1].map(|port| patience.timeout_for(endpoint(port)).as_secs()), [5, 10]);
     }

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use async_net::{TcpListener, TcpStream};
-use hypernode_core::contract::discovery::DialFailure;
+use hypernode_core::contract::discovery::DialError;
 use hypernode_core::contract::event::RELAY_TICKET_LIFETIME_MS;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::message::relay::Ticket;
@@ -15,7 +15,7 @@ use smol::channel::Sender;
 use smol::future::FutureExt;
 use smol::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::patience::{HANDSHAKE_TIMEOUT, Patience};
+use super::patience::{HANDSHAKE_TIMEOUT, HandshakeTimeouts};
 use super::setup_error::SetupError;
 use super::{relay, socket};
 use crate::net::connection_limits::{DialSlot, PendingHandshake, Refused};
@@ -31,7 +31,7 @@ pub(crate) struct HandshakeContext {
     pub key: StaticKey,
     pub setup_events: Sender<SetupEvent>,
     pub refused: Refused,
-    pub patience: Patience,
+    pub patience: HandshakeTimeouts,
 }
 
 /// What the accepting and dialling tasks report about a connection that is being set up.
@@ -59,7 +59,7 @@ pub(crate) enum SetupEvent {
     },
     Failed {
         endpoint: Endpoint,
-        why: DialFailure,
+        why: DialError,
     },
 }
 
@@ -168,7 +168,7 @@ pub(crate) async fn dial(
         Ok((link, Role::Acceptor)) => {
             // The other side has dialled us at the same moment. For the core, it is the other's
             // dial that has worked.
-            context.report(SetupEvent::Failed { endpoint, why: DialFailure::Silent }).await;
+            context.report(SetupEvent::Failed { endpoint, why: DialError::Silent }).await;
             context.report(SetupEvent::Connected { endpoint, link, slot: None }).await;
         }
         Err(error) => {

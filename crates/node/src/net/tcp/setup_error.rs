@@ -2,7 +2,7 @@
 
 use std::io;
 
-use hypernode_core::contract::discovery::DialFailure;
+use hypernode_core::contract::discovery::DialError;
 
 use crate::net::noise::NoiseError;
 
@@ -22,12 +22,12 @@ pub(crate) enum SetupError {
 
 impl SetupError {
     /// The reason that the core is given, if we had dialled.
-    pub(crate) fn dial_failure(&self) -> DialFailure {
+    pub(crate) fn dial_failure(&self) -> DialError {
         match self {
             SetupError::Noise(NoiseError::Network { .. } | NoiseError::Version { .. }) => {
-                DialFailure::Incompatible
+                DialError::Incompatible
             }
-            _ => DialFailure::Handshake,
+            _ => DialError::Handshake,
         }
     }
 

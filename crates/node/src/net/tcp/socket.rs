@@ -7,7 +7,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use async_net::TcpStream;
-use hypernode_core::contract::discovery::DialFailure;
+use hypernode_core::contract::discovery::DialError;
 use hypernode_core::types::endpoint::{Endpoint, Family};
 use hypernode_http::timeout;
 use rustix::io::Errno;
@@ -62,7 +62,7 @@ pub(crate) fn share_port(listener: &TcpListener) -> io::Result<()> {
 }
 
 /// Connects to a node, from this address if one is given.
-pub(crate) async fn connect(from: Option<IpAddr>, to: Endpoint) -> Result<TcpStream, DialFailure> {
+pub(crate) async fn connect(from: Option<IpAddr>, to: Endpoint) -> Result<TcpStream, DialError> {
     connect_from(from.map(|ip| SocketAddr::new(ip, 0)), to, CONNECT_TIMEOUT).await
 }
 
@@ -77,7 +77,7 @@ pub(crate) async fn connect_or_punch(
     from: Option<IpAddr>,
     listening: SocketAddr,
     to: Endpoint,
-) -> Result<TcpStream, DialFailure> {
+) -> Result<TcpStream, DialError> {
     let is_bound = !listening.ip().is_unspecified() && listening.is_ipv4() == to.ip.is_ipv4();
     let ip = if is_bound { listening.ip() } else { to.family().unspecified() };
     let source = Some(SocketAddr::new(ip, listening.port()));
@@ -86,7 +86,7 @@ pub(crate) async fn connect_or_punch(
     let mut ordinary = pin!(connect(from, to));
     match timeout(PUNCH_DELAY, ordinary.as_mut()).await {
         // Some routers refuse a connection instead of ignoring it.
-        Some(Err(why @ (DialFailure::Refused | DialFailure::Silent))) => punch.await.or(Err(why)),
+        Some(Err(why @ (DialError::Refused | DialError::Silent))) => punch.await.or(Err(why)),
         Some(result) => result,
         None => {
             let punched = async {
@@ -104,23 +104,23 @@ async fn connect_from(
     from: Option<SocketAddr>,
     to: Endpoint,
     time: Duration,
-) -> Result<TcpStream, DialFailure> {
+) -> Result<TcpStream, DialError> {
     // The errors of this step come from our own kernel, before any packet has left.
     let socket = begin_connecting(from, to).map_err(|error| match error {
-        Errno::CONNREFUSED => DialFailure::Refused,
-        Errno::MFILE | Errno::NFILE | Errno::NOBUFS | Errno::NOMEM => DialFailure::Busy,
-        _ => DialFailure::NoRoute,
+        Errno::CONNREFUSED => DialError::Refused,
+        Errno::MFILE | Errno::NFILE | Errno::NOBUFS | Errno::NOMEM => DialError::Busy,
+        _ => DialError::NoRoute,
     })?;
     let stream =
-        Async::new_nonblocking(std::net::TcpStream::from(socket)).map_err(|_| DialFailure::Busy)?;
+        Async::new_nonblocking(std::net::TcpStream::from(socket)).map_err(|_| DialError::Busy)?;
 
-    let ready = timeout(time, stream.writable()).await.ok_or(DialFailure::Silent)?;
+    let ready = timeout(time, stream.writable()).await.ok_or(DialError::Silent)?;
     match ready.and_then(|()| stream.get_ref().take_error()) {
         Ok(None) => Ok(stream.into()),
         Ok(Some(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
-            Err(DialFailure::Refused)
+            Err(DialError::Refused)
         }
-        Ok(Some(_)) | Err(_) => Err(DialFailure::Silent),
+        Ok(Some(_)) | Err(_) => Err(DialError::Silent),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 
 use async_net::TcpStream;
-use hypernode_core::contract::event::Fault;
+use hypernode_core::contract::event::Blame;
 use hypernode_core::types::message::relay::RelayMessage;
 use hypernode_core::types::network::Network;
 use smol::io::{AsyncReadExt, AsyncWriteExt};
@@ -51,7 +51,7 @@ fn connected(event: Input) -> (PeerId, bool, hypernode_core::types::hash::Hash) 
     (peer, dialled, channel)
 }
 
-fn ended(event: &Input) -> Option<Fault> {
+fn ended(event: &Input) -> Option<Blame> {
     let Input::Disconnected { fault, .. } = event else { return None };
     Some(*fault)
 }
@@ -81,20 +81,20 @@ fn two_nodes_connect_exchange_messages_and_disconnect() {
             panic!("one side dialled, the other did not");
         };
         assert_eq!(hash, same);
-        one.tcp.send(&[near], &Message::Ping { nonce: 1 });
-        other.tcp.send(&[far], &Message::Ping { nonce: 2 });
+        one.tcp.send(&[near], &PeerMessage::Ping { nonce: 1 });
+        other.tcp.send(&[far], &PeerMessage::Ping { nonce: 2 });
         for (tcp, nonce) in [(&mut one.tcp, 2), (&mut other.tcp, 1)] {
             let event = tcp.next_input().await;
             let Input::Received { message, bytes: 6, .. } = event else {
                 panic!("no ping: {event:?}");
             };
-            assert_eq!(*message, Message::Ping { nonce });
+            assert_eq!(*message, PeerMessage::Ping { nonce });
         }
         // What is queued before the end arrives before the end.
-        one.tcp.send(&[near], &Message::Ping { nonce: 3 });
+        one.tcp.send(&[near], &PeerMessage::Ping { nonce: 3 });
         one.tcp.close(near);
         assert!(matches!(other.tcp.next_input().await, Input::Received { .. }));
-        assert_eq!(ended(&other.tcp.next_input().await), Some(Fault::None));
+        assert_eq!(ended(&other.tcp.next_input().await), Some(Blame::None));
         assert!(one.tcp.peers().is_empty() && other.tcp.peers().is_empty());
     });
 }
@@ -132,7 +132,7 @@ fn malformed_frame_ends_the_connection() {
                 channel.sealer.seal(&frame, &mut bytes).expect("it is short");
             }
             stream.write_all(&bytes).await.expect("they read");
-            let fault = if seal { Fault::Malformed } else { Fault::Damaged };
+            let fault = if seal { Blame::Malformed } else { Blame::Damaged };
             assert_eq!(ended(&node.tcp.next_input().await), Some(fault), "{frame:?}");
         });
     }
@@ -145,7 +145,7 @@ fn messages_of_closed_peer_are_dropped() {
         let gone = end(&executor, "a").at;
         let (mut stream, mut channel, peer) = stranger(&mut node, "a").await;
         let mut bytes = Vec::new();
-        channel.sealer.seal(&Message::Ping { nonce: 1 }.to_frame(), &mut bytes).expect("short");
+        channel.sealer.seal(&PeerMessage::Ping { nonce: 1 }.to_frame(), &mut bytes).expect("short");
         stream.write_all(&bytes).await.expect("they read");
         while node.tcp.events.is_empty() {
             smol::future::yield_now().await;
@@ -166,12 +166,12 @@ fn peer_that_does_not_read_is_dropped() {
         let mut node = end(&executor, "a");
         let (_stream, _channel, peer) = stranger(&mut node, "a").await;
         let tx = hypernode_core::types::hash::TxId(hypernode_core::types::hash::Hash::default());
-        let message = Message::Have(vec![tx; 64]);
+        let message = PeerMessage::Have(vec![tx; 64]);
         let each = message.to_frame().len();
         for _ in 0..(4 * 1024 * 1024 / each + 1) {
             node.tcp.send(&[peer], &message);
         }
-        assert_eq!(ended(&node.tcp.next_input().await), Some(Fault::Stuck));
+        assert_eq!(ended(&node.tcp.next_input().await), Some(Blame::Stuck));
         assert!(node.tcp.peers().is_empty());
     });
 }
@@ -187,17 +187,17 @@ fn long_frame_for_many_peers_counts_once_and_arrives_whole() {
             both(&mut one.tcp, &mut other.tcp).await;
         }
         // Together they fill more than two records, and frames end within a record.
-        let long = ["a", "b", "c"].map(|it| Message::Recoveries(it.repeat(60_000)));
+        let long = ["a", "b", "c"].map(|it| PeerMessage::Recoveries(it.repeat(60_000)));
         one.tcp.total_queued_bytes_max = 200_000;
         let peers = one.tcp.peers();
         long.iter().for_each(|message| one.tcp.send(&peers, message));
         assert_eq!(one.tcp.peers(), peers, "nobody is dropped");
-        let mut received: BTreeMap<PeerId, Vec<Message>> = BTreeMap::new();
+        let mut received: BTreeMap<PeerId, Vec<PeerMessage>> = BTreeMap::new();
         for _ in 0..peers.len() * long.len() {
             let Input::Received { peer, message, .. } = other.tcp.next_input().await else {
                 panic!("a connection has ended");
             };
-            received.entry(peer).or_default().push(Message::clone(&message));
+            received.entry(peer).or_default().push(PeerMessage::clone(&message));
         }
         assert!(received.values().all(|it| *it == long));
         assert_eq!(one.tcp.total_queued_bytes.get(), 0);
@@ -297,7 +297,7 @@ fn relayed_nodes_share_a_channel_that_ends_with_the_relay() {
             panic!("not relayed: {met:?}");
         };
         assert_eq!(channel, same, "the handshake is between the two ends");
-        let port = Message::Relay(RelayMessage::Port { is_open: false });
+        let port = PeerMessage::Relay(RelayMessage::Port { is_open: false });
         one.tcp.send(&[peer], &port);
         let input = other.tcp.next_input().await;
         assert!(
@@ -306,7 +306,7 @@ fn relayed_nodes_share_a_channel_that_ends_with_the_relay() {
         );
         drop(relay);
         let (left, right) = both(&mut one.tcp, &mut other.tcp).await;
-        assert_eq!([ended(&left), ended(&right)], [Some(Fault::None); 2]);
+        assert_eq!([ended(&left), ended(&right)], [Some(Blame::None); 2]);
     });
 }
 

@@ -13,11 +13,11 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::path::{Path, PathBuf};
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::config::Layers;
-use hypernode_base::input::config::fault::Source;
-use hypernode_base::input::config::raw::{Raw, Setting, drop_in_files};
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::config::Layers;
+use hypernode_cli_support::input::config::error::Source;
+use hypernode_cli_support::input::config::raw::{Raw, Setting, drop_in_files};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_node::settings::value::HttpPortConfig;
 use hypernode_node::settings::{SettingKey, Settings};
@@ -55,9 +55,9 @@ pub struct Review {
 /// What is wrong with the configuration files.
 pub enum Finding {
     /// These files are damaged for certain, and their copies can be put back.
-    Damaged(Failure),
+    Damaged(CommandError),
     /// The files are no valid configuration of this node, and that may be the owner's doing.
-    Unusable(Failure),
+    Unusable(CommandError),
     /// The node can run, but the files lack these settings.
     Doubt(String),
 }
@@ -66,19 +66,19 @@ pub enum Finding {
 #[derive(Clone)]
 pub(crate) struct Texts {
     /// An error if not even the names of the drop-ins can be read.
-    pub found: Result<BTreeMap<PathBuf, Result<String, Failure>>, Failure>,
+    pub found: Result<BTreeMap<PathBuf, Result<String, CommandError>>, CommandError>,
     pub copies: BTreeMap<PathBuf, String>,
     pub changed: Vec<ChangedFile>,
 }
 
 impl Review {
     /// Fails if neither the files nor their copy can be used, or if a shortage hides one of them.
-    pub fn of(config: &Path) -> Result<Review, Failure> {
+    pub fn of(config: &Path) -> Result<Review, CommandError> {
         Review::judge(config, &Texts::read(config)?)
     }
 
     /// Like [`Review::of`], for files that have been read.
-    pub(crate) fn judge(config: &Path, texts: &Texts) -> Result<Review, Failure> {
+    pub(crate) fn judge(config: &Path, texts: &Texts) -> Result<Review, CommandError> {
         if let Some(shortage) = texts.find_shortage() {
             return Err(shortage.clone());
         }
@@ -137,7 +137,7 @@ impl Review {
 }
 
 impl Finding {
-    pub fn to_failure(&self) -> Failure {
+    pub fn to_failure(&self) -> CommandError {
         match self {
             Finding::Damaged(failure) | Finding::Unusable(failure) => failure.clone(),
             Finding::Doubt(text) => configuration_failure(text.clone()),
@@ -146,7 +146,7 @@ impl Finding {
 }
 
 impl Texts {
-    fn read(config: &Path) -> Result<Texts, Failure> {
+    fn read(config: &Path) -> Result<Texts, CommandError> {
         let copy = LastGood::read(config)?;
         let found = drop_in_files(config).map(|drop_ins| {
             let paths = [config.to_owned()].into_iter().chain(drop_ins);
@@ -161,7 +161,7 @@ impl Texts {
     }
 
     /// The failure of a read for which the machine had no memory or descriptor.
-    fn find_shortage(&self) -> Option<&Failure> {
+    fn find_shortage(&self) -> Option<&CommandError> {
         match &self.found {
             Ok(files) => files
                 .values()
@@ -173,7 +173,7 @@ impl Texts {
     }
 
     /// The settings of the files, with their copies in place of those that have these changes.
-    fn merge_with_copies(&self, config: &Path, changes: &[Change]) -> Result<Layers, Failure> {
+    fn merge_with_copies(&self, config: &Path, changes: &[Change]) -> Result<Layers, CommandError> {
         let replaced = self.changed.iter().filter(|file| changes.contains(&file.change));
         let mut texts =
             BTreeMap::from_iter(replaced.map(|file| (file.path.clone(), file.good_text.clone())));
@@ -277,7 +277,11 @@ fn port_for_phones(layers: &Layers) -> Option<u16> {
 }
 
 /// The error for files that cannot be used. It names the line of a mistake.
-fn describe(found: &Result<Layers, Failure>, cut: Option<String>, config: &Path) -> Failure {
+fn describe(
+    found: &Result<Layers, CommandError>,
+    cut: Option<String>,
+    config: &Path,
+) -> CommandError {
     let mistake = match found {
         Ok(found) => find_mistake(found),
         Err(failure) => Some(failure.clone()),
@@ -295,8 +299,8 @@ fn describe(found: &Result<Layers, Failure>, cut: Option<String>, config: &Path)
     }
 }
 
-fn configuration_failure(message: String) -> Failure {
-    Failure::new(Exit::Configuration, "configuration", message)
+fn configuration_failure(message: String) -> CommandError {
+    CommandError::new(Exit::Configuration, "configuration", message)
 }
 
 fn is_usable(layers: &Layers) -> bool {
@@ -304,12 +308,12 @@ fn is_usable(layers: &Layers) -> bool {
 }
 
 /// The first mistake with which not even the page could be served. The start finds the others.
-fn find_mistake(layers: &Layers) -> Option<Failure> {
+fn find_mistake(layers: &Layers) -> Option<CommandError> {
     let fault = layers.raw.faults().first().map(|fault| fault.clone().failure());
     fault.or_else(|| layers.http().err()).or_else(|| layers.api_socket().err())
 }
 
-fn merge(config: &Path, mut texts: BTreeMap<PathBuf, String>) -> Result<Layers, Failure> {
+fn merge(config: &Path, mut texts: BTreeMap<PathBuf, String>) -> Result<Layers, CommandError> {
     let mut raw = Raw::default();
     for (path, text) in texts.remove_entry(config).into_iter().chain(texts) {
         raw.read_text(&path, &text);

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use hypernode_core::contract::status::SealStatus;
 use hypernode_core::types::clock::{Clock, Height, Round, Timestamp};
-use hypernode_node::documents::HeaderDocument;
+use hypernode_node::api_types::HeaderDocument;
 
 /// How many of the newest seals are remembered. They cover days even with the shortest rounds.
 const SEALS_KEPT_MAX: usize = 100_000;

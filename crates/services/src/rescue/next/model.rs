@@ -21,7 +21,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::rescue::trouble::{Damage, Trouble, Way};
+use crate::rescue::trouble::{DamagedPart, Diagnosis, RepairAction};
 use card::{Disk, File, Harm, Kind, World};
 use configuration::Reviews;
 use process::{End, Health, Process};
@@ -47,7 +47,7 @@ struct Visit {
     /// What follows if the owner does as the page says. `None` at the end.
     advised: Option<World>,
     /// The trouble on the page, and the button that the owner has pressed.
-    page: Option<(Trouble, Option<Way>)>,
+    page: Option<(Diagnosis, Option<RepairAction>)>,
     /// What follows after any other button, or a power cut.
     others: Vec<World>,
 }
@@ -68,7 +68,7 @@ fn visit(world: World, reviews: &mut Reviews) -> Visit {
                 visit.others.extend(after);
                 if advice == Some(way) {
                     // Before that button, the page has the owner erase the twin.
-                    let is_erased = way == Way::SignAgain;
+                    let is_erased = way == RepairAction::SignAgain;
                     visit.advised =
                         after.map(|it| World { has_twin: it.has_twin && !is_erased, ..it });
                 }
@@ -84,21 +84,23 @@ fn visit(world: World, reviews: &mut Reviews) -> Visit {
 }
 
 /// The button of an owner who knows whether there are other members. `None` if the disk is at fault.
-fn advised_way(world: &World, trouble: &Trouble) -> Option<Way> {
+fn advised_way(world: &World, trouble: &Diagnosis) -> Option<RepairAction> {
     // On a disk that forgets, the owner sees that no button has an effect.
     if trouble.is_disk_at_fault || world.disk == Disk::Forgetful {
         return None;
     }
-    let wanted: &[Way] = match trouble.part {
-        Damage::Configuration | Damage::NetworkFile | Damage::Key => &[Way::LastGood, Way::Backup],
-        Damage::Twin => &[Way::SignAgain],
-        _ if world.kind == Kind::Lone => &[Way::SignAlone, Way::NewNetwork],
-        _ => &[Way::FetchChain, Way::Listen],
+    let wanted: &[RepairAction] = match trouble.part {
+        DamagedPart::Configuration | DamagedPart::NetworkFile | DamagedPart::Key => {
+            &[RepairAction::LastGood, RepairAction::Backup]
+        }
+        DamagedPart::Twin => &[RepairAction::SignAgain],
+        _ if world.kind == Kind::Lone => &[RepairAction::SignAlone, RepairAction::NewNetwork],
+        _ => &[RepairAction::FetchChain, RepairAction::Listen],
     };
     let way = wanted.iter().find(|it| trouble.ways.contains(it));
     let way = *way.unwrap_or_else(|| panic!("no button of {trouble:?} helps: {world:#?}"));
 
-    if way == Way::NewNetwork {
+    if way == RepairAction::NewNetwork {
         assert!(!world.database.has_seals(), "only a new network is offered: {world:#?}");
     }
     Some(way)

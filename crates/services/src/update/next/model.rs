@@ -10,7 +10,7 @@
 
 use hypernode_core::types::rng::Rng;
 
-use crate::update::dead_end::Remedy;
+use crate::update::stuck::Remedy;
 use board::Board;
 use publishers::{Publishers, Quality};
 

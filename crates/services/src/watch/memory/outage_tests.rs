@@ -3,7 +3,7 @@
 use hypernode_core::homes::line::LineState;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::watch::Delivery;
-use hypernode_node::documents::{LineDocument, VerdictDocument};
+use hypernode_node::api_types::{LineDocument, VerdictDocument};
 use serde_json::{Value, json};
 
 use super::super::condition::IsolationLevel;

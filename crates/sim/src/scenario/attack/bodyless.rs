@@ -11,7 +11,7 @@ use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::hash::{BlockHash, TxId, hash};
 use hypernode_core::types::header::SignedHeader;
 use hypernode_core::types::key::SecretKey;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 
 use crate::checks::Violation;
 use crate::participants::{NetworkKind, Participants};
@@ -68,7 +68,7 @@ struct HeaderSender {
     key: SecretKey,
     bait: Bait,
     /// The announcements to send, by time.
-    scheduled: BTreeMap<u64, Rc<Message>>,
+    scheduled: BTreeMap<u64, Rc<PeerMessage>>,
     announced_hashes: AnnouncedHashes,
     has_scheduled: bool,
 }
@@ -81,13 +81,13 @@ impl HeaderSender {
         ids: &[TxId],
         number: u64,
         participants: &Participants,
-    ) -> Message {
+    ) -> PeerMessage {
         let mut ids = ids.to_vec();
         ids.push(TxId(hash("nothing", &[&header.hash().0.0, &number.to_be_bytes()])));
         ids.sort();
         let mut fields = header.header.clone();
         fields.messages_root = messages_root(&ids);
-        Message::NewBlock {
+        PeerMessage::NewBlock {
             header: fields.sign(&self.key, &participants.network, &participants.verifier),
             ids,
         }
@@ -113,16 +113,16 @@ impl HeaderSender {
 }
 
 impl Script for HeaderSender {
-    fn hides(&mut self, _: PeerId, message: &Message, _: &ScriptContext) -> bool {
-        let Message::NewBlock { header, .. } = message else { return false };
+    fn hides(&mut self, _: PeerId, message: &PeerMessage, _: &ScriptContext) -> bool {
+        let PeerMessage::NewBlock { header, .. } = message else { return false };
         header.header.forger == self.key.public()
     }
 
-    fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
+    fn tamper(&mut self, outputs: &mut Vec<Output>, context: &ScriptContext) {
         let key = self.key.public();
         let is_hidden = |forger, round| forger == key && round == ATTACK_ROUND;
-        drop_sends(effects, |message| match message {
-            Message::NewBlock { header, ids }
+        drop_sends(outputs, |message| match message {
+            PeerMessage::NewBlock { header, ids }
                 if is_hidden(header.header.forger, header.header.round) =>
             {
                 if !self.has_scheduled {
@@ -131,11 +131,11 @@ impl Script for HeaderSender {
                 }
                 true
             }
-            Message::Tip(tip) => {
+            PeerMessage::Tip(tip) => {
                 let block = context.view.oracle.get(&tip.point.hash);
                 block.is_some_and(|block| is_hidden(block.forger, block.round))
             }
-            Message::Headers { headers, .. } => {
+            PeerMessage::Headers { headers, .. } => {
                 headers.iter().any(|signed| is_hidden(signed.header.forger, signed.header.round))
             }
             _ => false,
@@ -144,10 +144,10 @@ impl Script for HeaderSender {
             && *entry.key() <= context.view.time
         {
             let message = entry.remove();
-            if let Message::NewBlock { header, .. } = &*message {
+            if let PeerMessage::NewBlock { header, .. } = &*message {
                 self.announced_hashes.borrow_mut().push(header.hash());
             }
-            effects.push(Output::Send { peers: context.ready.clone(), message });
+            outputs.push(Output::Send { peers: context.ready.clone(), message });
         }
     }
 }

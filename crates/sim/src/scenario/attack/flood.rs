@@ -13,7 +13,7 @@ use hypernode_core::types::evidence::Evidence;
 use hypernode_core::types::hash::{BlockHash, Hash, TxId};
 use hypernode_core::types::header::Header;
 use hypernode_core::types::key::{PublicKey, SecretKey};
-use hypernode_core::types::message::{IDS_MAX, Message};
+use hypernode_core::types::message::{IDS_MAX, PeerMessage};
 use hypernode_core::types::tx::{Body, Subject, Tx, TxKey};
 
 use crate::checks::Violation;
@@ -79,25 +79,25 @@ impl Flooder {
 }
 
 impl Script for Flooder {
-    fn hides(&mut self, _: PeerId, message: &Message, _: &ScriptContext) -> bool {
-        matches!(message, Message::Want(ids) if ids.iter().any(|id| self.evidence_txs.contains_key(id)))
+    fn hides(&mut self, _: PeerId, message: &PeerMessage, _: &ScriptContext) -> bool {
+        matches!(message, PeerMessage::Want(ids) if ids.iter().any(|id| self.evidence_txs.contains_key(id)))
     }
 
-    fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
+    fn tamper(&mut self, outputs: &mut Vec<Output>, context: &ScriptContext) {
         if context.view.time >= self.starts_at && self.evidence_txs.is_empty() {
             self.make_evidence(context);
             let ids: Vec<TxId> = self.evidence_txs.keys().copied().collect();
-            effects.extend(ids.chunks(IDS_MAX).map(|ids| Output::Send {
+            outputs.extend(ids.chunks(IDS_MAX).map(|ids| Output::Send {
                 peers: context.ready.clone(),
-                message: Rc::new(Message::Have(ids.to_vec())),
+                message: Rc::new(PeerMessage::Have(ids.to_vec())),
             }));
         }
-        if let Some((peer, Message::Want(ids))) = context.received {
+        if let Some((peer, PeerMessage::Want(ids))) = context.received {
             let asked: Vec<Tx> =
                 ids.iter().filter_map(|id| self.evidence_txs.get(id).cloned()).collect();
             if !asked.is_empty() {
-                let message = Rc::new(Message::Messages(asked));
-                effects.push(Output::Send { peers: vec![peer], message });
+                let message = Rc::new(PeerMessage::Messages(asked));
+                outputs.push(Output::Send { peers: vec![peer], message });
             }
         }
     }

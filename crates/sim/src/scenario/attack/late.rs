@@ -9,7 +9,7 @@ use hypernode_core::contract::note::Note;
 use hypernode_core::contract::tables;
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::point::Point;
 use hypernode_core::types::seal::Step;
 use hypernode_core::types::tx::Tx;
@@ -67,14 +67,14 @@ struct Withholder {
 struct WithheldBlock {
     point: Point,
     round: Round,
-    announcement: Rc<Message>,
+    announcement: Rc<PeerMessage>,
     body: Option<Vec<Tx>>,
 }
 
 impl Withholder {
     /// Whether the attacker sends this message. It withholds its block of a round's last slot.
-    fn should_send(&mut self, message: &Message, context: &ScriptContext) -> bool {
-        if let Message::NewBlock { header, .. } = message {
+    fn should_send(&mut self, message: &PeerMessage, context: &ScriptContext) -> bool {
+        if let PeerMessage::NewBlock { header, .. } = message {
             let fields = &header.header;
             let point = header.point();
             let last = fields.slot.0 + 1 == context.view.participants.network.clock.slots;
@@ -90,10 +90,10 @@ impl Withholder {
             return false;
         }
         let held = self.held.as_ref().map(|held| held.point);
-        if let Message::Tip(tip) = message {
+        if let PeerMessage::Tip(tip) = message {
             return Some(tip.point) != held;
         }
-        if let Message::Headers { headers, .. } = message {
+        if let PeerMessage::Headers { headers, .. } = message {
             return held.is_none() || headers.iter().all(|header| Some(header.point()) != held);
         }
         // The attacker's own votes would reveal the withheld block.
@@ -101,10 +101,10 @@ impl Withholder {
     }
 
     /// Whether this event is the moment to publish the withheld block of `round`.
-    fn should_publish(&self, context: &ScriptContext, effects: &[Output], round: Round) -> bool {
+    fn should_publish(&self, context: &ScriptContext, outputs: &[Output], round: Round) -> bool {
         match self.publish_when {
-            Moment::Sealed => effects.iter().any(|effect| {
-                matches!(effect, Output::Note(Note::Sealed { round: of, .. }) if *of == round)
+            Moment::Sealed => outputs.iter().any(|output| {
+                matches!(output, Output::Note(Note::Sealed { round: of, .. }) if *of == round)
             }),
             Moment::Committed => {
                 let Some((_, message)) = context.received else { return false };
@@ -116,17 +116,17 @@ impl Withholder {
 }
 
 impl Script for Withholder {
-    fn hides(&mut self, _: PeerId, message: &Message, _: &ScriptContext) -> bool {
-        let Message::WantBodies { points, .. } = message else { return false };
+    fn hides(&mut self, _: PeerId, message: &PeerMessage, _: &ScriptContext) -> bool {
+        let PeerMessage::WantBodies { points, .. } = message else { return false };
         self.published.borrow().iter().any(|(point, ..)| points.contains(point))
     }
 
-    fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
+    fn tamper(&mut self, outputs: &mut Vec<Output>, context: &ScriptContext) {
         let due = self
             .held
             .as_ref()
-            .is_some_and(|held| self.should_publish(context, effects, held.round));
-        drop_sends(effects, |message| !self.should_send(message, context));
+            .is_some_and(|held| self.should_publish(context, outputs, held.round));
+        drop_sends(outputs, |message| !self.should_send(message, context));
         if let Some(held) = &mut self.held
             && held.body.is_none()
         {
@@ -135,14 +135,14 @@ impl Script for Withholder {
         if due && let Some(held) = self.held.take() {
             let body = held.body.unwrap_or_default();
             self.published.borrow_mut().push((held.point, held.round, body));
-            effects.push(Output::Send { peers: context.ready.clone(), message: held.announcement });
+            outputs.push(Output::Send { peers: context.ready.clone(), message: held.announcement });
         }
-        if let Some((peer, Message::WantBodies { request, points })) = context.received {
+        if let Some((peer, PeerMessage::WantBodies { request, points })) = context.received {
             let shown = self.published.borrow();
             let body = shown.iter().find(|(point, ..)| points.first() == Some(point));
             if let Some((.., body)) = body {
-                let answer = Message::Bodies { request: *request, bodies: vec![body.clone()] };
-                effects.push(Output::Send { peers: vec![peer], message: Rc::new(answer) });
+                let answer = PeerMessage::Bodies { request: *request, bodies: vec![body.clone()] };
+                outputs.push(Output::Send { peers: vec![peer], message: Rc::new(answer) });
             }
         }
     }

@@ -10,7 +10,7 @@ use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::clock::{Height, Round};
 use hypernode_core::types::hash::{BlockHash, hash};
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::network::Listed;
 use hypernode_core::types::seal::{Quorum, Seal, Step, Vote};
 
@@ -75,26 +75,28 @@ struct FalseSealServer {
 
 impl FalseSealServer {
     fn seal_request(&self, context: &ScriptContext) -> Option<(PeerId, u32, u64)> {
-        let (peer, Message::WantSeals { request, after }) = context.received? else { return None };
+        let (peer, PeerMessage::WantSeals { request, after }) = context.received? else {
+            return None;
+        };
         (context.view.time >= self.starts_at).then_some((peer, *request, *after))
     }
 }
 
 impl Script for FalseSealServer {
-    fn hides(&mut self, _: PeerId, _: &Message, context: &ScriptContext) -> bool {
+    fn hides(&mut self, _: PeerId, _: &PeerMessage, context: &ScriptContext) -> bool {
         self.seal_request(context).is_some()
     }
 
-    fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
+    fn tamper(&mut self, outputs: &mut Vec<Output>, context: &ScriptContext) {
         if context.view.time < self.starts_at {
             return;
         }
-        for effect in effects.iter_mut() {
-            let Output::Send { message, .. } = effect else { continue };
-            if let Message::Tip(tip) = &**message {
+        for output in outputs.iter_mut() {
+            let Output::Send { message, .. } = output else { continue };
+            if let PeerMessage::Tip(tip) = &**message {
                 let mut tip = *tip;
                 tip.seal.index = CLAIMED_SEAL_INDEX;
-                *message = Rc::new(Message::Tip(tip));
+                *message = Rc::new(PeerMessage::Tip(tip));
             }
         }
         if let Some((peer, request, after)) = self.seal_request(context) {
@@ -105,8 +107,8 @@ impl Script for FalseSealServer {
             let (all, newcomer) = self.answers_total_and_newcomer.get();
             let is_newcomer = context.view.net.remote_host(peer) == NEWCOMER;
             self.answers_total_and_newcomer.set((all + 1, newcomer + u64::from(is_newcomer)));
-            let message = Rc::new(Message::Seals { request, seals });
-            effects.push(Output::Send { peers: vec![peer], message });
+            let message = Rc::new(PeerMessage::Seals { request, seals });
+            outputs.push(Output::Send { peers: vec![peer], message });
         }
     }
 }

@@ -10,7 +10,7 @@ use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::key::SecretKey;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::point::Point;
 use hypernode_core::types::seal::{Proposal, Step, Vote};
 
@@ -62,7 +62,7 @@ struct PrivateProposer {
 struct PrivateBlock {
     point: Point,
     round: Round,
-    announcement: Rc<Message>,
+    announcement: Rc<PeerMessage>,
     is_published: bool,
 }
 
@@ -75,11 +75,11 @@ impl PrivateProposer {
     fn send(
         &mut self,
         peers: Vec<PeerId>,
-        message: Rc<Message>,
+        message: Rc<PeerMessage>,
         context: &ScriptContext,
     ) -> Vec<Output> {
         let own = self.key.public();
-        if let Message::NewBlock { header, .. } = &*message {
+        if let PeerMessage::NewBlock { header, .. } = &*message {
             let hash = header.hash();
             let fields = &header.header;
             let early =
@@ -96,30 +96,30 @@ impl PrivateProposer {
             if self.is_hidden(&hash) {
                 return Vec::new();
             }
-        } else if let Message::Tip(tip) = &*message {
+        } else if let PeerMessage::Tip(tip) = &*message {
             if self.is_hidden(&tip.point.hash) {
                 return Vec::new();
             }
-        } else if let Message::Headers { request, headers } = &*message {
+        } else if let PeerMessage::Headers { request, headers } = &*message {
             if headers.iter().any(|header| self.is_hidden(&header.hash())) {
-                let message = Rc::new(Message::Gone { request: *request });
+                let message = Rc::new(PeerMessage::Gone { request: *request });
                 return vec![Output::Send { peers, message }];
             }
-        } else if let Message::Proposal(proposal) = &*message {
+        } else if let PeerMessage::Proposal(proposal) = &*message {
             if proposal.vote.voter == own
                 && proposal.prepared.is_none()
-                && let Some(effects) = self.propose(&peers, proposal, context)
+                && let Some(outputs) = self.propose(&peers, proposal, context)
             {
-                return effects;
+                return outputs;
             }
-        } else if let Message::Vote(vote) = &*message {
+        } else if let PeerMessage::Vote(vote) = &*message {
             let forged = self.attempts.borrow().iter().find_map(|(index, view, checkpoint)| {
                 let ours = vote.voter == own && vote.step == Step::Prepare;
                 (ours && (*index, *view) == (vote.index, vote.view)).then(|| checkpoint.id())
             });
             if let Some(value) = forged {
                 let vote = self.sign((vote.index, vote.view, Step::Prepare), value, context);
-                return vec![Output::Send { peers, message: Rc::new(Message::Vote(vote)) }];
+                return vec![Output::Send { peers, message: Rc::new(PeerMessage::Vote(vote)) }];
             }
         }
         vec![Output::Send { peers, message }]
@@ -152,7 +152,7 @@ impl PrivateProposer {
         if !self.attempts.borrow().contains(&attempt) {
             self.attempts.borrow_mut().push(attempt);
         }
-        let messages = [announcement, Rc::new(Message::Proposal(Box::new(forged)))];
+        let messages = [announcement, Rc::new(PeerMessage::Proposal(Box::new(forged)))];
         Some(
             messages
                 .into_iter()
@@ -163,16 +163,16 @@ impl PrivateProposer {
 }
 
 impl Script for PrivateProposer {
-    fn hides(&mut self, _: PeerId, message: &Message, _: &ScriptContext) -> bool {
+    fn hides(&mut self, _: PeerId, message: &PeerMessage, _: &ScriptContext) -> bool {
         message.votes().iter().any(|vote| vote.voter == self.key.public())
     }
 
-    fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
-        for effect in std::mem::take(effects) {
-            if let Output::Send { peers, message } = effect {
-                effects.extend(self.send(peers, message, context));
+    fn tamper(&mut self, outputs: &mut Vec<Output>, context: &ScriptContext) {
+        for output in std::mem::take(outputs) {
+            if let Output::Send { peers, message } = output {
+                outputs.extend(self.send(peers, message, context));
             } else {
-                effects.push(effect);
+                outputs.push(output);
             }
         }
     }

@@ -7,7 +7,7 @@ use hypernode_core::contract::event::PeerId;
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::tables;
 use hypernode_core::types::clock::{Round, Slot};
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::message::compact::CompactMessage;
 use hypernode_core::types::tx::{Statement, TxKey};
 
@@ -88,11 +88,11 @@ struct Censor {
 }
 
 impl Script for Censor {
-    fn hides(&mut self, from: PeerId, message: &Message, context: &ScriptContext) -> bool {
+    fn hides(&mut self, from: PeerId, message: &PeerMessage, context: &ScriptContext) -> bool {
         if context.view.net.remote_host(from) < self.attacker_count {
             return false;
         }
-        if let Message::Tip(tip) = message {
+        if let PeerMessage::Tip(tip) = message {
             let network = &context.view.participants.network;
             let disk = context.view.disk;
             let is_known = tip.seal.index == 0 || tables::seal(disk, tip.seal.index).is_some();
@@ -101,11 +101,11 @@ impl Script for Censor {
         // A writer pushes its records unasked.
         matches!(
             message,
-            Message::Have(_)
-                | Message::Compact(CompactMessage::Have(..))
-                | Message::Messages(_)
-                | Message::Records(_)
-                | Message::NewBlock { .. }
+            PeerMessage::Have(_)
+                | PeerMessage::Compact(CompactMessage::Have(..))
+                | PeerMessage::Messages(_)
+                | PeerMessage::Records(_)
+                | PeerMessage::NewBlock { .. }
         )
     }
 }

@@ -4,7 +4,7 @@
 
 use hypernode_core::contract::event::Output;
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 
 use crate::checks::Violation;
 use crate::honest_network::{all_sealed_round, honest_network, run_while, small_spec};
@@ -41,12 +41,12 @@ struct Saboteur {
 }
 
 impl Script for Saboteur {
-    fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
-        for effect in effects {
-            let Output::Send { peers, message } = effect else { continue };
+    fn tamper(&mut self, outputs: &mut Vec<Output>, context: &ScriptContext) {
+        for output in outputs {
+            let Output::Send { peers, message } = output else { continue };
             let mut votes = message.votes().iter();
             if votes.any(|vote| vote.voter == self.own_key && vote.index % 2 == 0) {
-                let half = usize::from(matches!(**message, Message::Proposal(_)));
+                let half = usize::from(matches!(**message, PeerMessage::Proposal(_)));
                 peers.retain(|peer| {
                     self.trick == Trick::Halves && context.view.net.remote_host(*peer) % 2 == half
                 });

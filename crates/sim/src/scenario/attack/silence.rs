@@ -14,7 +14,7 @@ use hypernode_core::contract::event::{Output, PeerId};
 use hypernode_core::contract::note::Note;
 use hypernode_core::types::hash::{TxId, hash};
 use hypernode_core::types::message::compact::{CompactMessage, Series};
-use hypernode_core::types::message::{IDS_MAX, Message};
+use hypernode_core::types::message::{IDS_MAX, PeerMessage};
 
 use crate::checks::Violation;
 use crate::honest_network::{self, vote_and_slot_percent};
@@ -86,15 +86,15 @@ impl Silencer {
         self.baited.set(self.baited.get() + u64::from(is_victim));
     }
 
-    fn announce_fake_ids(&mut self) -> Rc<Message> {
+    fn announce_fake_ids(&mut self) -> Rc<PeerMessage> {
         let ids = (0..IDS_MAX).map(|_| {
             self.fake_id_counter += 1;
             TxId(hash("nothing", &[&self.fake_id_counter.to_be_bytes()]))
         });
-        Rc::new(Message::Have(ids.collect()))
+        Rc::new(PeerMessage::Have(ids.collect()))
     }
 
-    fn flood(&mut self, to: &[PeerId], now: u64, effects: &mut Vec<Output>) {
+    fn flood(&mut self, to: &[PeerId], now: u64, outputs: &mut Vec<Output>) {
         for peer in to {
             let next = self.next_flood_at.get(peer).copied();
             if next.is_some_and(|next| now < next) {
@@ -102,7 +102,7 @@ impl Silencer {
             }
             let frames = if next.is_none() { INITIAL_FLOOD_FRAMES } else { REPEAT_FLOOD_FRAMES };
             for _ in 0..frames {
-                effects
+                outputs
                     .push(Output::Send { peers: vec![*peer], message: self.announce_fake_ids() });
             }
             self.next_flood_at.insert(*peer, now + FLOOD_INTERVAL_MS);
@@ -111,13 +111,16 @@ impl Silencer {
 }
 
 impl Script for Silencer {
-    fn hides(&mut self, _: PeerId, message: &Message, context: &ScriptContext) -> bool {
+    fn hides(&mut self, _: PeerId, message: &PeerMessage, context: &ScriptContext) -> bool {
         context.view.time >= self.starts_at
             && (is_want(message)
-                || matches!(message, Message::Have(_) | Message::Compact(CompactMessage::Have(..))))
+                || matches!(
+                    message,
+                    PeerMessage::Have(_) | PeerMessage::Compact(CompactMessage::Have(..))
+                ))
     }
 
-    fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
+    fn tamper(&mut self, outputs: &mut Vec<Output>, context: &ScriptContext) {
         let now = context.view.time;
         if now < self.starts_at {
             return;
@@ -129,31 +132,34 @@ impl Script for Silencer {
         }
         let victims = self.victims(context);
         if self.trick == Trick::MadeUp {
-            self.flood(&victims, now, effects);
+            self.flood(&victims, now, outputs);
             return;
         }
         let Some((peer, message)) = context.received else { return };
-        if let Message::Have(ids) = message {
+        if let PeerMessage::Have(ids) = message {
             let new: Vec<TxId> =
                 ids.iter().copied().filter(|id| self.announced.insert(*id)).collect();
             if !new.is_empty() && !victims.is_empty() {
-                effects.push(Output::Send { peers: victims, message: Rc::new(Message::Have(new)) });
+                outputs.push(Output::Send {
+                    peers: victims,
+                    message: Rc::new(PeerMessage::Have(new)),
+                });
             }
-        } else if let Message::Compact(CompactMessage::Have(series, positions)) = message {
+        } else if let PeerMessage::Compact(CompactMessage::Have(series, positions)) = message {
             let known = self.announced_numbers.len();
             self.announced_numbers.extend(positions.iter().map(|at| (*series, at)));
             if self.announced_numbers.len() > known {
-                effects.push(Output::Send { peers: victims, message: Rc::new(message.clone()) });
+                outputs.push(Output::Send { peers: victims, message: Rc::new(message.clone()) });
             }
         } else if is_want(message) && self.trick == Trick::Empty {
-            let message = Rc::new(Message::Messages(Vec::new()));
-            effects.push(Output::Send { peers: vec![peer], message });
+            let message = Rc::new(PeerMessage::Messages(Vec::new()));
+            outputs.push(Output::Send { peers: vec![peer], message });
         }
     }
 }
 
-fn is_want(message: &Message) -> bool {
-    matches!(message, Message::Want(_) | Message::Compact(CompactMessage::Want(..)))
+fn is_want(message: &PeerMessage) -> bool {
+    matches!(message, PeerMessage::Want(_) | PeerMessage::Compact(CompactMessage::Want(..)))
 }
 
 /// Runs a network in which the first `attackers` members try to silence the others. Each node dials
@@ -190,8 +196,8 @@ pub fn silence(
     let heard = AcceptTimes::default();
     let notes = heard.clone();
     world.event_observer = Some(Box::new(move |seen: &ObservedEvent| {
-        for effect in seen.outputs {
-            let Output::Note(Note::MessageAccepted { id }) = effect else { continue };
+        for output in seen.outputs {
+            let Output::Note(Note::MessageAccepted { id }) = output else { continue };
             notes.borrow_mut().entry(*id).or_default().entry(seen.host).or_insert(seen.time);
         }
     }));

@@ -13,7 +13,7 @@ use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::hash::BlockHash;
 use hypernode_core::types::header::{Header, SignedHeader};
 use hypernode_core::types::key::{PublicKey, SecretKey};
-use hypernode_core::types::message::{HEADERS_MAX, Message, Tip};
+use hypernode_core::types::message::{HEADERS_MAX, PeerMessage, Tip};
 use hypernode_core::types::point::{Point, SealRef};
 
 use crate::checks::Violation;
@@ -73,19 +73,19 @@ struct VoteWithholder {
 }
 
 impl VoteWithholder {
-    fn withholds(&self, message: &Message, context: &ScriptContext) -> bool {
-        let is_vote = !message.votes().is_empty() || matches!(message, Message::Prepared(_));
+    fn withholds(&self, message: &PeerMessage, context: &ScriptContext) -> bool {
+        let is_vote = !message.votes().is_empty() || matches!(message, PeerMessage::Prepared(_));
         is_vote && (self.from..self.until).contains(&context.view.time)
     }
 }
 
 impl Script for VoteWithholder {
-    fn hides(&mut self, _: PeerId, message: &Message, context: &ScriptContext) -> bool {
+    fn hides(&mut self, _: PeerId, message: &PeerMessage, context: &ScriptContext) -> bool {
         self.withholds(message, context)
     }
 
-    fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
-        drop_sends(effects, |message| self.withholds(message, context));
+    fn tamper(&mut self, outputs: &mut Vec<Output>, context: &ScriptContext) {
+        drop_sends(outputs, |message| self.withholds(message, context));
     }
 }
 
@@ -100,24 +100,24 @@ struct ChainServer {
 }
 
 impl ChainServer {
-    fn answer(&self, message: &Message) -> Option<Message> {
+    fn answer(&self, message: &PeerMessage) -> Option<PeerMessage> {
         let chain = self.chain.borrow();
-        if let Message::Find { request, locator } = message {
+        if let PeerMessage::Find { request, locator } = message {
             let point = *locator.iter().find(|point| has_point(&chain, point))?;
-            return Some(Message::Intersect { request: *request, point });
+            return Some(PeerMessage::Intersect { request: *request, point });
         }
-        if let Message::WantHeaders { request, above } = message {
+        if let PeerMessage::WantHeaders { request, above } = message {
             let at = chain.iter().position(|header| header.header.previous == above.hash)?;
             let headers = chain[at..].iter().take(HEADERS_MAX).cloned().collect();
-            return Some(Message::Headers { request: *request, headers });
+            return Some(PeerMessage::Headers { request: *request, headers });
         }
-        let Message::WantBodies { request, points } = message else { return None };
+        let PeerMessage::WantBodies { request, points } = message else { return None };
         let bodies: Vec<_> = points
             .iter()
             .take_while(|point| has_point(&chain, point))
             .map(|_| Vec::new())
             .collect();
-        (!bodies.is_empty()).then_some(Message::Bodies { request: *request, bodies })
+        (!bodies.is_empty()).then_some(PeerMessage::Bodies { request: *request, bodies })
     }
 }
 
@@ -126,20 +126,20 @@ fn has_point(chain: &[SignedHeader], point: &Point) -> bool {
 }
 
 impl Script for ChainServer {
-    fn hides(&mut self, _: PeerId, message: &Message, context: &ScriptContext) -> bool {
+    fn hides(&mut self, _: PeerId, message: &PeerMessage, context: &ScriptContext) -> bool {
         self.vote_withholder.withholds(message, context) || self.answer(message).is_some()
     }
 
-    fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
-        self.vote_withholder.tamper(effects, context);
+    fn tamper(&mut self, outputs: &mut Vec<Output>, context: &ScriptContext) {
+        self.vote_withholder.tamper(outputs, context);
         if let Some((peer, request)) = context.received
             && let Some(answer) = self.answer(request)
         {
-            effects.push(Output::Send { peers: vec![peer], message: Rc::new(answer) });
+            outputs.push(Output::Send { peers: vec![peer], message: Rc::new(answer) });
         }
         let Some(last) = self.chain.borrow().last().cloned() else { return };
         // From now on the attacker announces nothing of the public chain.
-        effects.retain(|effect| !announces_tip(effect));
+        outputs.retain(|output| !announces_tip(output));
         let fields = &last.header;
         let new = context.ready.iter().filter(|peer| !self.tip_announced_to.contains(peer));
         let peers: Vec<_> = new.copied().collect();
@@ -149,14 +149,14 @@ impl Script for ChainServer {
             // Claim more than the real weight, or nobody would ask for the chain.
             let weight = u64::from(u32::MAX);
             let tip = Tip { point: last.point(), round, slot, weight, seal, forger: None };
-            effects.push(Output::Send { peers, message: Rc::new(Message::Tip(tip)) });
+            outputs.push(Output::Send { peers, message: Rc::new(PeerMessage::Tip(tip)) });
         }
     }
 }
 
-fn announces_tip(effect: &Output) -> bool {
-    let Output::Send { message, .. } = effect else { return false };
-    matches!(**message, Message::Tip(_) | Message::NewBlock { .. })
+fn announces_tip(output: &Output) -> bool {
+    let Output::Send { message, .. } = output else { return false };
+    matches!(**message, PeerMessage::Tip(_) | PeerMessage::NewBlock { .. })
 }
 
 /// Forges a chain on `root` with a block in each slot of `rounds` that belongs to one of `keys`.

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use hypernode_core::contract::event::{Output, PeerId};
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::endpoint::Endpoint;
-use hypernode_core::types::message::{ByeReason, Message};
+use hypernode_core::types::message::{ByeReason, PeerMessage};
 
 use crate::checks::Violation;
 use crate::honest_network;
@@ -75,28 +75,28 @@ struct Staller {
     /// When the late node sent its last request, and over which connection.
     last_request: Option<(u64, PeerId)>,
     dial_at: Option<u64>,
-    delayed_answers: Vec<(u64, PeerId, Message)>,
+    delayed_answers: Vec<(u64, PeerId, PeerMessage)>,
 }
 
-fn is_sync_request(message: &Message) -> bool {
+fn is_sync_request(message: &PeerMessage) -> bool {
     matches!(
         message,
-        Message::WantSeals { .. }
-            | Message::Find { .. }
-            | Message::WantHeaders { .. }
-            | Message::WantAncestors { .. }
-            | Message::WantBodies { .. }
+        PeerMessage::WantSeals { .. }
+            | PeerMessage::Find { .. }
+            | PeerMessage::WantHeaders { .. }
+            | PeerMessage::WantAncestors { .. }
+            | PeerMessage::WantBodies { .. }
     )
 }
 
 /// Cuts an answer down to the fewest items that count as progress.
-fn truncate_answer(message: &Message) -> Message {
+fn truncate_answer(message: &PeerMessage) -> PeerMessage {
     let mut message = message.clone();
-    if let Message::Seals { seals, .. } = &mut message {
+    if let PeerMessage::Seals { seals, .. } = &mut message {
         seals.truncate(2);
-    } else if let Message::Headers { headers, .. } = &mut message {
+    } else if let PeerMessage::Headers { headers, .. } = &mut message {
         headers.truncate(1);
-    } else if let Message::Bodies { bodies, .. } = &mut message {
+    } else if let PeerMessage::Bodies { bodies, .. } = &mut message {
         bodies.truncate(1);
     }
     message
@@ -106,19 +106,21 @@ impl Staller {
     /// What the late node gets instead of a message.
     fn stall_message(
         &mut self,
-        message: &Rc<Message>,
+        message: &Rc<PeerMessage>,
         peer: PeerId,
         now: u64,
-    ) -> Option<Rc<Message>> {
-        if let Message::Tip(tip) = &**message {
+    ) -> Option<Rc<PeerMessage>> {
+        if let PeerMessage::Tip(tip) = &**message {
             let mut tip = *tip;
             tip.seal.index += 1_000;
             tip.weight += 100_000;
             tip.point.height = Height(tip.point.height.0 + 100_000);
-            return Some(Rc::new(Message::Tip(tip)));
+            return Some(Rc::new(PeerMessage::Tip(tip)));
         }
-        let is_keepalive =
-            matches!(&**message, Message::Hello(_) | Message::Ping { .. } | Message::Pong { .. });
+        let is_keepalive = matches!(
+            &**message,
+            PeerMessage::Hello(_) | PeerMessage::Ping { .. } | PeerMessage::Pong { .. }
+        );
         if is_keepalive {
             return Some(message.clone());
         }
@@ -137,32 +139,32 @@ impl Staller {
     }
 
     /// Returns the disconnects, dials and delayed answers whose time has come.
-    fn take_timed_effects(&mut self, now: u64) -> Vec<Output> {
-        let mut effects = Vec::new();
+    fn take_timed_outputs(&mut self, now: u64) -> Vec<Output> {
+        let mut outputs = Vec::new();
         if self.strategy == Stalling::HangsUp
             && let Some((at, peer)) = self.last_request
             && now >= at + JUST_BELOW_TIMEOUT_MS
         {
-            effects.push(Output::Close { peer, reason: ByeReason::Stopping });
+            outputs.push(Output::Close { peer, reason: ByeReason::Stopping });
             self.last_request = None;
             self.dial_at = Some(now + 500);
         }
         if self.dial_at.take_if(|at| now >= *at).is_some() {
-            effects.push(Output::Dial { endpoint: self.victim_endpoint });
+            outputs.push(Output::Dial { endpoint: self.victim_endpoint });
         }
         let (due, held): (Vec<_>, _) =
             self.delayed_answers.drain(..).partition(|(at, ..)| now >= *at);
         self.delayed_answers = held;
-        effects.extend(due.into_iter().map(|(_, peer, message)| Output::Send {
+        outputs.extend(due.into_iter().map(|(_, peer, message)| Output::Send {
             peers: vec![peer],
             message: Rc::new(message),
         }));
-        effects
+        outputs
     }
 }
 
 impl Script for Staller {
-    fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
+    fn tamper(&mut self, outputs: &mut Vec<Output>, context: &ScriptContext) {
         let now = context.view.time;
         let is_late_one = |peer: &PeerId| context.view.net.remote_host(*peer) == LATE_HOST;
         if let Some((peer, message)) = context.received
@@ -176,21 +178,21 @@ impl Script for Staller {
         if is_apart && self.dial_at.is_none() && now >= self.starts_at {
             self.dial_at = Some(now + REDIAL_MS);
         }
-        let own_effects = std::mem::take(effects);
-        *effects = self.take_timed_effects(now);
-        for effect in own_effects {
-            let Output::Send { peers, message } = effect else {
-                effects.push(effect);
+        let own_effects = std::mem::take(outputs);
+        *outputs = self.take_timed_outputs(now);
+        for output in own_effects {
+            let Output::Send { peers, message } = output else {
+                outputs.push(output);
                 continue;
             };
             let (late, others): (Vec<_>, Vec<_>) = peers.into_iter().partition(is_late_one);
             for peer in late {
                 if let Some(message) = self.stall_message(&message, peer, now) {
-                    effects.push(Output::Send { peers: vec![peer], message });
+                    outputs.push(Output::Send { peers: vec![peer], message });
                 }
             }
             if !others.is_empty() {
-                effects.push(Output::Send { peers: others, message });
+                outputs.push(Output::Send { peers: others, message });
             }
         }
     }
@@ -240,9 +242,9 @@ pub fn stallers(
         honest_network::adopted_seal_index(world, LATE_HOST) < newest
     });
     let questions = [
-        Message::WantSeals { request: 0, after: 0 },
-        Message::Find { request: 0, locator: Vec::new() },
-        Message::WantBodies { request: 0, points: Vec::new() },
+        PeerMessage::WantSeals { request: 0, after: 0 },
+        PeerMessage::Find { request: 0, locator: Vec::new() },
+        PeerMessage::WantBodies { request: 0, points: Vec::new() },
     ];
     let asked = |host: usize| -> u64 {
         let received = &world.traffic[host].received;

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use hypernode_core::contract::event::{Output, PeerId};
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::message::compact::CompactMessage;
 use hypernode_core::types::tx::TxKey;
 
@@ -45,9 +45,9 @@ pub struct Unheard {
 struct Victim;
 
 impl Script for Victim {
-    fn tamper(&mut self, effects: &mut Vec<Output>, _: &ScriptContext) {
-        drop_sends(effects, |message| {
-            matches!(message, Message::Have(_) | Message::Compact(CompactMessage::Have(..)))
+    fn tamper(&mut self, outputs: &mut Vec<Output>, _: &ScriptContext) {
+        drop_sends(outputs, |message| {
+            matches!(message, PeerMessage::Have(_) | PeerMessage::Compact(CompactMessage::Have(..)))
         });
     }
 }
@@ -58,8 +58,8 @@ struct Attacker {
 }
 
 impl Script for Attacker {
-    fn hides(&mut self, from: PeerId, message: &Message, context: &ScriptContext) -> bool {
-        matches!(message, Message::Have(_) | Message::Compact(CompactMessage::Have(..)))
+    fn hides(&mut self, from: PeerId, message: &PeerMessage, context: &ScriptContext) -> bool {
+        matches!(message, PeerMessage::Have(_) | PeerMessage::Compact(CompactMessage::Have(..)))
             && !self.coalition.contains(&context.view.net.remote_host(from))
     }
 }

@@ -154,7 +154,7 @@ mod tests {
         let (trigger, down_ms) = (CrashTrigger::Locking, round_ms(&world));
         let crash = ScheduledCrash {
             trigger,
-            effects_left: 3,
+            outputs_left: 3,
             until,
             down_ms,
             power: true,

@@ -96,7 +96,7 @@ fn restart(world: &mut World, host: usize, listed: &Listed, rng: &mut Rng) {
     if rng.one_in(2) {
         let crash = ScheduledCrash {
             trigger: CrashTrigger::Any,
-            effects_left: rng.below(20),
+            outputs_left: rng.below(20),
             until: world.now + slot_ms,
             down_ms: 5_000,
             power: true,

@@ -1,5 +1,5 @@
 //! Power cuts around the commit: a voter that has locked a value must come back with its lock,
-//! whatever effect of the commit was its last.
+//! whatever output of the commit was its last.
 
 use hypernode_core::types::seal::Step;
 use hypernode_core::types::sign::Lock;
@@ -49,9 +49,9 @@ pub struct Power {
     pub violations: Vec<Violation>,
 }
 
-/// Cuts the power of voters after `effects_left` effects, counted from the event in which each
+/// Cuts the power of voters after `outputs_left` outputs, counted from the event in which each
 /// stores its prepare quorum.
-pub fn power(seed: &str, kind: NetworkKind, cut: Cut, effects_left: u64) -> Power {
+pub fn power(seed: &str, kind: NetworkKind, cut: Cut, outputs_left: u64) -> Power {
     let mut world = honest_network(seed, &small_spec(NODES).with_kind(kind));
     let slot_ms = world.participants.network.clock.slot_ms;
     let end = world.finish_time(TARGET_ROUND);
@@ -64,7 +64,7 @@ pub fn power(seed: &str, kind: NetworkKind, cut: Cut, effects_left: u64) -> Powe
     for host in struck.clone() {
         let crash = ScheduledCrash {
             trigger: CrashTrigger::Locking,
-            effects_left,
+            outputs_left,
             until: end + slot_ms,
             down_ms,
             power: true,

@@ -40,13 +40,13 @@ fn last_vote(signed: &SignState) -> Option<(u64, u32, Step)> {
     signed.vote.map(|vote| (vote.index, vote.view, vote.step))
 }
 
-/// Cuts a host's power `effects` effects into a vote, and restores its backup. The restored sign
+/// Cuts a host's power `outputs` outputs into a vote, and restores its backup. The restored sign
 /// state gets `protection`. With `Proven`, only the sign state is restored, as if its file were
 /// overwritten in place.
 pub fn restored(
     seed: &str,
     kind: NetworkKind,
-    effects: u64,
+    outputs: u64,
     protection: ProtectionState,
 ) -> Restored {
     let spec = runner::short_slot_spec(NODES, 5).with_kind(kind);
@@ -63,7 +63,7 @@ pub fn restored(
     let until = world.now + round_ms;
     world.hosts[RESTORED_HOST].crash = Some(ScheduledCrash {
         trigger: CrashTrigger::Voting,
-        effects_left: effects,
+        outputs_left: outputs,
         until,
         down_ms: 2_000,
         power: true,

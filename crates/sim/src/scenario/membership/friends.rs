@@ -10,7 +10,7 @@ use hypernode_core::contract::note::Note;
 use hypernode_core::contract::tables::Table;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::{PublicKey, SecretKey};
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::watch::{Notice, Occasion, Told, WatchCall, WatchMessage};
 
 use crate::honest_network::{honest_network, small_spec};
@@ -45,19 +45,19 @@ struct AlertLog {
 
 impl AlertLog {
     fn record(&mut self, event: &ObservedEvent) {
-        for effect in event.outputs {
-            if let Output::Note(Note::MemberAway { member, .. }) = effect {
+        for output in event.outputs {
+            if let Output::Note(Note::MemberAway { member, .. }) = output {
                 self.away_reports.push((event.time, event.host, *member));
-            } else if let Output::Persist(batch) = effect {
+            } else if let Output::Persist(batch) = output {
                 let is_about = batch.0.keys().any(|(table, _)| *table == Table::Watched);
                 self.disk_writes += usize::from(is_about);
-            } else if let Output::Send { peers, message } = effect {
-                let is_about = matches!(&**message, Message::Watch(_));
+            } else if let Output::Send { peers, message } = output {
+                let is_about = matches!(&**message, PeerMessage::Watch(_));
                 self.frames_sent += if is_about { peers.len() } else { 0 };
             } else if let Output::Reply {
                 id: ALERT_POLL_REQUEST,
                 answer: Answer::Watched(notices),
-            } = effect
+            } = output
             {
                 self.notices.extend(notices.iter().map(|notice| (event.time, notice.clone())));
             }
@@ -143,7 +143,7 @@ impl Friends {
 
     /// Sends a watch message from a host to all its peers, bypassing its node.
     pub fn say(&mut self, host: usize, message: WatchMessage) {
-        self.world.broadcast(host, Message::Watch(Box::new(message)));
+        self.world.broadcast(host, PeerMessage::Watch(Box::new(message)));
     }
 
     /// A hostile host says that it has written to the owner of a member.

@@ -11,7 +11,7 @@ use hypernode_core::contract::event::{Output, PeerId};
 use hypernode_core::contract::status::Status;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::host_port::HostPort;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::peer_record::{AddressMessage, PeerRecord, PortState};
 
 use crate::honest_network::honest_network;
@@ -34,22 +34,24 @@ pub struct Homes {
 struct Liar(PortState);
 
 impl Script for Liar {
-    fn hides(&mut self, _: PeerId, message: &Message, _: &ScriptContext) -> bool {
-        matches!(message, Message::Addresses(AddressMessage::Probe(_)))
+    fn hides(&mut self, _: PeerId, message: &PeerMessage, _: &ScriptContext) -> bool {
+        matches!(message, PeerMessage::Addresses(AddressMessage::Probe(_)))
     }
 
-    fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
-        for effect in effects.iter_mut() {
-            let Output::Send { message, .. } = effect else { continue };
-            if let Message::Addresses(AddressMessage::Summary { digests, .. }) = **message {
+    fn tamper(&mut self, outputs: &mut Vec<Output>, context: &ScriptContext) {
+        for output in outputs.iter_mut() {
+            let Output::Send { message, .. } = output else { continue };
+            if let PeerMessage::Addresses(AddressMessage::Summary { digests, .. }) = **message {
                 let yours = [10, 255, 66, 66].into();
-                *message = Rc::new(Message::Addresses(AddressMessage::Summary { yours, digests }));
+                *message =
+                    Rc::new(PeerMessage::Addresses(AddressMessage::Summary { yours, digests }));
             }
         }
-        if let Some((peer, &Message::Addresses(AddressMessage::Probe(endpoint)))) = context.received
+        if let Some((peer, &PeerMessage::Addresses(AddressMessage::Probe(endpoint)))) =
+            context.received
         {
-            let message = Rc::new(Message::Addresses(AddressMessage::Probed(endpoint, self.0)));
-            effects.push(Output::Send { peers: vec![peer], message });
+            let message = Rc::new(PeerMessage::Addresses(AddressMessage::Probed(endpoint, self.0)));
+            outputs.push(Output::Send { peers: vec![peer], message });
         }
     }
 }
@@ -125,7 +127,7 @@ impl Homes {
 
     /// Sends an address message from a host to all its peers, bypassing its node.
     pub fn say(&mut self, host: usize, message: AddressMessage) {
-        self.world.broadcast(host, Message::Addresses(message));
+        self.world.broadcast(host, PeerMessage::Addresses(message));
     }
 
     /// The true endpoint of a host.
@@ -152,7 +154,7 @@ impl Homes {
 
     /// The bytes of messages about addresses that a host has received so far, on average.
     pub fn address_bytes(&self) -> u64 {
-        let kind = Message::Addresses(AddressMessage::Want { buckets: 0 }).kind();
+        let kind = PeerMessage::Addresses(AddressMessage::Want { buckets: 0 }).kind();
         let all =
             Traffic::sum(&self.world.traffic).received.get(&kind).map_or(0, |count| count.bytes);
         all / self.world.hosts.len() as u64

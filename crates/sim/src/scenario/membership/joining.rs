@@ -6,7 +6,7 @@ mod new_keys;
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{InvitationOrder, Output, Request};
+use hypernode_core::contract::event::{InvitationRequest, Output, Request};
 use hypernode_core::contract::status::Standing;
 use hypernode_core::friends::admission::AdmissionProgress;
 use hypernode_core::node::Node;
@@ -16,7 +16,7 @@ use hypernode_core::types::decision::Decision;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::invitation::{JoinRequest, OpenInvitation};
 use hypernode_core::types::key::SecretKey;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::message::join::{JoinMessage, JoinStage};
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::Network;
@@ -89,7 +89,7 @@ impl JoiningNetwork {
         let applicant = self.node(host).public_key();
         let id = all.network.id();
         let request = JoinRequest::sign(&key, voucher, applicant, name(host), &id, &all.verifier);
-        self.world.broadcast(host, Message::Join(Box::new(request)));
+        self.world.broadcast(host, PeerMessage::Join(Box::new(request)));
         self.run_for_ms(3 * SECOND_MS);
         OpenInvitation { key: key.public(), until_hour: voucher.until_hour }
     }
@@ -102,7 +102,7 @@ impl JoiningNetwork {
         self.world.vote(voter, self.world.round().unwrap_or_default(), decision, is_for);
     }
 
-    fn send_invitation_order(&mut self, member: usize, order: InvitationOrder) {
+    fn send_invitation_order(&mut self, member: usize, order: InvitationRequest) {
         let round = self.world.round().unwrap_or_default();
         self.world.send_request(member, round, Request::Invitation(Box::new(order)));
         self.run_for_ms(3 * SECOND_MS);
@@ -226,13 +226,13 @@ fn no_of_one_voter_in_four_is_only_its_own_and_a_second_one_declines() {
     village.run_for_ms(20 * SECOND_MS);
     assert_eq!(village.node(4).ready_peers().len(), 1);
     let invitation = village.ask_to_join(4);
-    village.send_invitation_order(1, InvitationOrder::Decline(invitation.key));
+    village.send_invitation_order(1, InvitationRequest::Decline(invitation.key));
     let told = village.admission(4);
     assert_eq!(
         (told.stage, told.no, told.needed),
         (JoinStage::Waiting, vec![village.address_text(1)], 3)
     );
-    village.send_invitation_order(2, InvitationOrder::Decline(invitation.key));
+    village.send_invitation_order(2, InvitationRequest::Decline(invitation.key));
     assert_eq!(village.health(4), (Health::Degraded, "join_declined".to_owned()));
     village.world.restart(0, SECOND_MS);
     village.run_for_ms(2 * ROUND_MS);
@@ -249,7 +249,7 @@ fn no_of_one_voter_in_four_is_only_its_own_and_a_second_one_declines() {
 fn revocation_is_told_after_restarts_and_only_to_its_newcomer_until_that_asks_again() {
     let mut village = JoiningNetwork::running("revoked", 1, 2);
     let invitation = village.ask_to_join(1);
-    village.send_invitation_order(0, InvitationOrder::Revoke(vec![invitation]));
+    village.send_invitation_order(0, InvitationRequest::Revoke(vec![invitation]));
     (0..2).for_each(|host| village.world.restart(host, SECOND_MS));
     village.run_for_ms(2 * ROUND_MS);
     let told = village.admission(1);
@@ -293,12 +293,12 @@ fn no_time_is_promised_while_too_few_voters_run() {
 fn newcomer_does_not_believe_a_stranger_and_knows_nothing_without_members() {
     let mut village = JoiningNetwork::running("stranger", 1, 2);
     // The stranger repeats to the newcomer what the founder has told it.
-    let reports: Rc<RefCell<Vec<Rc<Message>>>> = Rc::default();
+    let reports: Rc<RefCell<Vec<Rc<PeerMessage>>>> = Rc::default();
     let seen = reports.clone();
     village.world.event_observer = Some(Box::new(move |event| {
         for output in event.outputs {
             if let Output::Send { message, .. } = output
-                && matches!(**message, Message::JoinProgress(JoinMessage::Report(_)))
+                && matches!(**message, PeerMessage::JoinProgress(JoinMessage::Report(_)))
             {
                 seen.borrow_mut().push(message.clone());
             }

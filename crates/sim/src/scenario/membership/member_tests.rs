@@ -10,7 +10,7 @@ use hypernode_core::types::clock::Round;
 use hypernode_core::types::member_test::{
     BANDWIDTH_BYTES, Outcome, TestAnswer, TestMessage, TestRole,
 };
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 
 use crate::checks::Violation;
 use crate::honest_network::{honest_network, state_of};
@@ -65,16 +65,16 @@ pub struct Answered {
 }
 
 impl Script for Behaviour {
-    fn hides(&mut self, from: PeerId, message: &Message, context: &ScriptContext) -> bool {
+    fn hides(&mut self, from: PeerId, message: &PeerMessage, context: &ScriptContext) -> bool {
         let is_odd = context.view.net.remote_host(from) % 2 == 1;
-        matches!(message, Message::Test(TestMessage::Question(_)))
+        matches!(message, PeerMessage::Test(TestMessage::Question(_)))
             && (*self == Behaviour::PraiseEachOther || *self == Behaviour::AnswersSome && is_odd)
     }
 
-    fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
-        for effect in effects.iter_mut() {
-            let Output::Send { peers, message } = effect else { continue };
-            let Message::Test(test) = Rc::make_mut(message) else { continue };
+    fn tamper(&mut self, outputs: &mut Vec<Output>, context: &ScriptContext) {
+        for output in outputs.iter_mut() {
+            let Output::Send { peers, message } = output else { continue };
+            let PeerMessage::Test(test) = Rc::make_mut(message) else { continue };
             match (*self, test) {
                 (Behaviour::Pesters, TestMessage::Question(_)) => *peers = context.ready.repeat(50),
                 (Behaviour::Guesses, TestMessage::Answer { answer, .. }) => {
@@ -117,7 +117,7 @@ pub fn tested(
     let noted = received.clone();
     world.event_observer = Some(Box::new(move |seen: &ObservedEvent| {
         let Input::Received { peer, message, bytes } = seen.event else { return };
-        if let Message::Test(TestMessage::Answer { nonce, .. }) = **message {
+        if let PeerMessage::Test(TestMessage::Answer { nonce, .. }) = **message {
             noted.borrow_mut().push((*peer, seen.host, nonce, *bytes as usize > BANDWIDTH_BYTES));
         }
     }));

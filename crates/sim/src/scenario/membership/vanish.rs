@@ -47,10 +47,10 @@ pub fn vanish(seed: &str, kind: NetworkKind, nodes: usize, loss: u64) -> Vanishe
     let noted = seen.clone();
     let victim = world.participants.keys[VICTIM].public();
     world.event_observer = Some(Box::new(move |event| {
-        for effect in event.outputs {
-            let (is_away, member) = if let Output::Note(Note::MemberAway { member, .. }) = effect {
+        for output in event.outputs {
+            let (is_away, member) = if let Output::Note(Note::MemberAway { member, .. }) = output {
                 (true, *member)
-            } else if let Output::Note(Note::MemberBack { member, .. }) = effect {
+            } else if let Output::Note(Note::MemberBack { member, .. }) = output {
                 (false, *member)
             } else {
                 continue;

@@ -11,7 +11,7 @@ use hypernode_core::types::codec;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::watch::Occasion::{Away, Back, Test};
-use hypernode_core::types::watch::{Entrusted, Occasion, Told, WatchCall};
+use hypernode_core::types::watch::{Occasion, Told, WatchCall, WatcherAssignment};
 
 use super::closed_crowd::{SLOT_MS, launch, launch_with_slots};
 use super::stage::{READERS, SERVERS, Stage};
@@ -93,10 +93,10 @@ impl Stage {
     /// Restarts a board and its watchers with the rows that release 0.7.0 has left on their disks.
     fn inherit(&mut self, board: usize, watchers: [usize; 3]) {
         let hosts = &self.world.hosts;
-        let request = Entrusted {
+        let request = WatcherAssignment {
             contact: Contact::parse(OLD_CONTACT).ok(),
             watchers: watchers.map(|host| hosts[host].public_key()).to_vec(),
-            ..Entrusted::default()
+            ..WatcherAssignment::default()
         };
         let row = codec::encode(&(request, BTreeMap::<Occasion, Told>::new(), (Timestamp(0), 0)));
         let batch =

@@ -89,8 +89,8 @@ impl Stage {
         let members = Rc::new(RefCell::new(Vec::new()));
         let noted = Rc::clone(&members);
         self.world.event_observer = Some(Box::new(move |event| {
-            for effect in event.outputs {
-                if let Output::Note(Note::MemberAway { member, .. }) = effect {
+            for output in event.outputs {
+                if let Output::Note(Note::MemberAway { member, .. }) = output {
                     noted.borrow_mut().push(*member);
                 }
             }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use hypernode_core::contract::event::Output;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::message::compact::CompactMessage;
 use hypernode_core::types::message::reading::ReadingMessage;
 
@@ -17,7 +17,7 @@ const MEMBERS: usize = 60;
 const OPEN_PORTS: usize = 30;
 
 /// The frames that were sent over each connection, in both directions.
-type Conversations = BTreeMap<u64, Vec<Message>>;
+type Conversations = BTreeMap<u64, Vec<PeerMessage>>;
 
 impl Stage {
     /// Runs some rounds, and returns all frames that were sent in them.
@@ -33,7 +33,7 @@ impl Stage {
                         .borrow_mut()
                         .entry(peer.0 >> 1)
                         .or_default()
-                        .push(Message::clone(message));
+                        .push(PeerMessage::clone(message));
                 }
             }
         }));
@@ -49,12 +49,12 @@ impl Stage {
     }
 }
 
-fn count(all: &Conversations, is_counted: impl Fn(&Message) -> bool) -> usize {
+fn count(all: &Conversations, is_counted: impl Fn(&PeerMessage) -> bool) -> usize {
     all.values().flatten().filter(|message| is_counted(message)).count()
 }
 
-fn is_registry_part(message: &Message) -> bool {
-    matches!(message, Message::Reading(ReadingMessage::RegistryPart { .. }))
+fn is_registry_part(message: &PeerMessage) -> bool {
+    matches!(message, PeerMessage::Reading(ReadingMessage::RegistryPart { .. }))
 }
 
 #[test]
@@ -66,19 +66,19 @@ fn visits_carry_only_questions_and_a_new_registry_travels_as_its_changes() {
     assert!(stage.is_registry_current() && !stage.votes(50));
 
     let mut visits = all.clone();
-    visits.retain(|_, frames| frames.contains(&Message::Compact(CompactMessage::Visit)));
+    visits.retain(|_, frames| frames.contains(&PeerMessage::Compact(CompactMessage::Visit)));
     let begun = visits.len();
-    visits.retain(|_, frames| !frames.iter().any(|frame| matches!(frame, Message::Floor(_))));
+    visits.retain(|_, frames| !frames.iter().any(|frame| matches!(frame, PeerMessage::Floor(_))));
     assert!(visits.len() > MEMBERS && 10 * visits.len() > 9 * begun, "{} of {begun}", visits.len());
 
     // Hello, ping, pong and bye; contacts and their confirmations; readings, restarts, inquiries, and
     // compact messages.
     let allowed = BTreeSet::from([1, 2, 3, 16, 29, 96, 110, 111, 112, 114]);
-    let kinds = BTreeSet::from_iter(visits.values().flatten().map(Message::kind));
+    let kinds = BTreeSet::from_iter(visits.values().flatten().map(PeerMessage::kind));
     assert!(kinds.is_subset(&allowed), "{kinds:?}");
 
     let changes =
-        count(&all, |frame| matches!(frame, Message::Compact(CompactMessage::Changes { .. })));
+        count(&all, |frame| matches!(frame, PeerMessage::Compact(CompactMessage::Changes { .. })));
     assert!(changes >= MEMBERS - SERVERS - 1, "{changes}");
     assert_eq!(count(&all, is_registry_part), 0);
     stage.check();
@@ -92,15 +92,16 @@ fn heartbeats_go_by_number_and_votes_are_packed() {
     stage.assert_all_are_well();
 
     let by_number =
-        count(&all, |frame| matches!(frame, Message::Compact(CompactMessage::Have(..))));
-    let by_id = count(&all, |frame| matches!(frame, Message::Have(_)));
+        count(&all, |frame| matches!(frame, PeerMessage::Compact(CompactMessage::Have(..))));
+    let by_id = count(&all, |frame| matches!(frame, PeerMessage::Have(_)));
     assert!(by_number > 20 * by_id, "{by_number} announcements by number, and {by_id} by id");
 
-    let packed = count(&all, |frame| matches!(frame, Message::Compact(CompactMessage::Votes(_))));
-    let whole = count(&all, |frame| matches!(frame, Message::Votes(_)));
+    let packed =
+        count(&all, |frame| matches!(frame, PeerMessage::Compact(CompactMessage::Votes(_))));
+    let whole = count(&all, |frame| matches!(frame, PeerMessage::Votes(_)));
     assert!(packed > 20 * whole, "{packed} answers are packed, and {whole} are not");
 
-    let fetched = count(&all, |frame| matches!(frame, Message::Seals { .. }));
+    let fetched = count(&all, |frame| matches!(frame, PeerMessage::Seals { .. }));
     assert!(fetched < 2 * 70 / 10, "{fetched} seals were fetched by voters");
     stage.check();
 }

@@ -32,7 +32,8 @@ impl Stage {
     fn after_repair(seed: &str, running: usize) -> Stage {
         let missing = ProtectionState::Unproven(UnprovenReason::Missing);
         let mut stage = Stage::without_sign_state(seed, running, missing);
-        stage.world.hosts[NEEDED].way_back = vec![Input::RestoredKey(RestoredKey::new(0, None))];
+        stage.world.hosts[NEEDED].recovery_state =
+            vec![Input::RestoredKey(RestoredKey::new(0, None))];
         stage
     }
 

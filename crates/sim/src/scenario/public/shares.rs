@@ -9,7 +9,7 @@ use hypernode_core::report::facts::Facts;
 use hypernode_core::report::holder::HolderStatus;
 use hypernode_core::rules::figures::Figures;
 use hypernode_core::types::clock::Round;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::rng::Rng;
 
 use super::stage::{HOSTS, NEWCOMER, READERS, SERVERS, Stage, WITNESS};
@@ -21,16 +21,16 @@ use crate::script::{Script, ScriptContext, drop_sends};
 /// The hosts that run from the start. Two of them may fail.
 const VOTERS: usize = 7;
 
-fn has_votes(message: &Message) -> bool {
-    !message.votes().is_empty() || matches!(message, Message::Prepared(_))
+fn has_votes(message: &PeerMessage) -> bool {
+    !message.votes().is_empty() || matches!(message, PeerMessage::Prepared(_))
 }
 
 /// Makes a host keep some of its messages to itself.
-struct Withhold(fn(&Message) -> bool);
+struct Withhold(fn(&PeerMessage) -> bool);
 
 impl Script for Withhold {
-    fn tamper(&mut self, effects: &mut Vec<Output>, _: &ScriptContext) {
-        drop_sends(effects, self.0);
+    fn tamper(&mut self, outputs: &mut Vec<Output>, _: &ScriptContext) {
+        drop_sends(outputs, self.0);
     }
 }
 
@@ -247,9 +247,10 @@ fn margin_leaves_out_a_mute_voter_until_it_votes_again() {
 #[test]
 fn node_whose_heartbeats_reach_nobody_says_so() {
     let mut stage = Stage::with_voters("unheard", 5);
-    stage
-        .world
-        .make_attacker(NEWCOMER, Box::new(Withhold(|message| matches!(message, Message::Have(_)))));
+    stage.world.make_attacker(
+        NEWCOMER,
+        Box::new(Withhold(|message| matches!(message, PeerMessage::Have(_)))),
+    );
     stage.start_newcomer();
     assert_eq!(stage.earned_in(7, NEWCOMER), 0);
     assert!(

@@ -1,14 +1,14 @@
 //! The part of `network new` that makes a public network, whose members register on a PoW ledger.
 
-use hypernode_base::failure::Failure;
-use hypernode_base::input::join_target::line_failure;
-use hypernode_base::text::output::{Output, shell_quote};
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::input::join_target::line_failure;
+use hypernode_cli_support::text::output::{Output, shell_quote};
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{Founder, LedgerReader, LedgerRules, Network};
 use hypernode_core::types::pow::Coin;
-use hypernode_node::documents::join_line::JoinLineDocument;
-use hypernode_node::documents::wallet::tool_options;
+use hypernode_node::api_types::join_line::JoinLineDocument;
+use hypernode_node::api_types::wallet::tool_options;
 use hypernode_services::new_node::{NewNode, systemd};
 use hypernode_services::server::coin_node::CoinNode;
 use hypernode_services::server::{self, LedgerSource, follower};
@@ -55,7 +55,7 @@ impl New {
     }
 
     /// Fails if an option is given that only a public network has.
-    pub(super) fn refuse_public_options(&self) -> Result<(), Failure> {
+    pub(super) fn refuse_public_options(&self) -> Result<(), CommandError> {
         let given = [
             ("--reader", !self.readers.is_empty()),
             ("--restart-key", !self.restart_keys.is_empty()),
@@ -72,25 +72,25 @@ impl New {
         ];
         let Some((option, _)) = given.iter().find(|(_, is_given)| *is_given) else { return Ok(()) };
         let ledger = if self.coin_user.is_some() { "" } else { " and --ledger FILE" };
-        Err(Failure::usage(format!("{option} is for the public network of a coin"))
+        Err(CommandError::usage(format!("{option} is for the public network of a coin"))
             .action(format!("add --collateral COINS{ledger}")))
     }
 
     /// Fails if an option is given that a public network has no use for.
-    pub(super) fn refuse_private_options(&self) -> Result<(), Failure> {
+    pub(super) fn refuse_private_options(&self) -> Result<(), CommandError> {
         let given = [("--for", self.profile.is_some()), ("--mailbox", self.mailbox.is_some())];
         let Some((option, _)) = given.iter().find(|(_, is_given)| *is_given) else { return Ok(()) };
-        Err(Failure::usage(format!("{option} is not for the public network of a coin"))
+        Err(CommandError::usage(format!("{option} is not for the public network of a coin"))
             .action("leave it out"))
     }
 
     /// Fails if a coin's network would have no restart keys, unless that is asked for.
-    pub(super) fn require_restart_keys(&self) -> Result<(), Failure> {
+    pub(super) fn require_restart_keys(&self) -> Result<(), CommandError> {
         match (self.restart_keys.is_empty(), self.no_restart_keys) {
             (false, true) => {
-                Err(Failure::usage("--restart-key and --no-restart-keys exclude each other"))
+                Err(CommandError::usage("--restart-key and --no-restart-keys exclude each other"))
             }
-            (true, false) if self.is_public() => Err(Failure::usage(
+            (true, false) if self.is_public() => Err(CommandError::usage(
                 "a coin's network needs restart keys, or its seals and payouts stop when a third of \
                  the voters vanish",
             )
@@ -104,13 +104,13 @@ impl New {
 
     /// With `--coin-user`, fills in the ledger and the first height. The node is not started, since
     /// its ledger is not written yet.
-    pub(super) fn ask_coin_node(&mut self) -> Result<(), Failure> {
+    pub(super) fn ask_coin_node(&mut self) -> Result<(), CommandError> {
         let Some(coin_node) = self.coin_node()? else { return Ok(()) };
         let Some(coin) = &self.coin else {
-            return Err(Failure::usage("--coin-user goes with --coin"));
+            return Err(CommandError::usage("--coin-user goes with --coin"));
         };
         if self.dir.is_some() || self.ledger.is_some() {
-            return Err(Failure::usage(
+            return Err(CommandError::usage(
                 "with --coin-user, the package's service writes the ledger",
             )
             .action("leave out --dir and --ledger, or --coin-user"));
@@ -124,12 +124,12 @@ impl New {
         Ok(())
     }
 
-    fn coin_node(&self) -> Result<Option<CoinNode>, Failure> {
+    fn coin_node(&self) -> Result<Option<CoinNode>, CommandError> {
         serve::coin_node(self.coin_user.as_deref(), self.rpc.as_deref(), self.cookie.as_deref())
     }
 
     /// The command that sets up each server. Only the package has the services for it.
-    pub(super) fn server_command(&self, network: &Network) -> Result<Option<String>, Failure> {
+    pub(super) fn server_command(&self, network: &Network) -> Result<Option<String>, CommandError> {
         let ledger = match (self.coin_node()?, &self.ledger) {
             (Some(coin_node), _) => LedgerSource::Follower(coin_node),
             (None, Some(ledger)) if self.dir.is_none() => LedgerSource::File(ledger.clone()),
@@ -161,7 +161,7 @@ impl New {
     }
 
     /// Gives the network its readers, its restart keys, its coin and the command that registers.
-    pub(super) fn complete_public(&self, network: &mut Network) -> Result<(), Failure> {
+    pub(super) fn complete_public(&self, network: &mut Network) -> Result<(), CommandError> {
         let readers = match self.readers.as_slice() {
             [] => network.founders.iter().filter_map(to_reader).take(DEFAULT_READERS_MAX).collect(),
             named => {
@@ -186,7 +186,7 @@ impl New {
         network: &Network,
         node: &NewNode,
         out: &mut Output,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CommandError> {
         let start = date::format_to_second(network.clock.origin);
         let round = words(network.clock.round_ms());
         out.line(format_args!(
@@ -235,7 +235,7 @@ impl New {
         network: &Network,
         server_command: &str,
         out: &mut Output,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CommandError> {
         // The wallets are on other machines, which do not have the network file.
         let line = JoinLineDocument::new(network).map_err(line_failure)?.line;
         print_registrations(network, &self.registrations(network), &line, out)?;
@@ -252,7 +252,7 @@ impl New {
         network: &Network,
         path: &str,
         out: &mut Output,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CommandError> {
         print_registrations(network, &self.registrations(network), path, out)?;
         let ledger = self.ledger.as_ref().map_or("FILE".to_owned(), shell_quote);
         out.line(format_args!(
@@ -275,7 +275,7 @@ fn print_registrations(
     registrations: &[FounderRegistration],
     line_or_file: &str,
     out: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let (source, how) = match Coin::of(network) {
         Some(coin) => {
             ("a wallet", format!("hypernode-wallet register {}", tool_options(coin, line_or_file)))
@@ -304,7 +304,7 @@ fn to_reader(founder: &Founder) -> Option<LedgerReader> {
 }
 
 /// Parses `KEY@HOST`, `FOUNDER@HOST`, or the name of a founder that has an endpoint.
-fn parse_reader(text: &str, network: &Network) -> Result<LedgerReader, Failure> {
+fn parse_reader(text: &str, network: &Network) -> Result<LedgerReader, CommandError> {
     let (who, host) = text.split_once('@').map_or((text, None), |(who, host)| (who, Some(host)));
     let founder = network.founders.iter().find(|founder| {
         founder.name.is_some_and(|name| name.to_string().eq_ignore_ascii_case(who.trim()))
@@ -317,5 +317,5 @@ fn parse_reader(text: &str, network: &Network) -> Result<LedgerReader, Failure> 
         (None, Some(_)) => text.parse(),
         (None, None) => Err(format!("{who:?} is neither a founder's name nor PUBLIC-KEY@HOST")),
     };
-    reader.map_err(|why| Failure::usage(format!("--reader: {why}")))
+    reader.map_err(|why| CommandError::usage(format!("--reader: {why}")))
 }

@@ -1,6 +1,6 @@
 //! Applies the options of `network trust` to a list.
 
-use hypernode_base::failure::Failure;
+use hypernode_cli_support::error::CommandError;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
@@ -14,7 +14,7 @@ impl Trust {
         add_reader.len() + add_key.len() + add_host.len() + remove.len() + restart.len() > 0
     }
 
-    pub(super) fn edit(&self, list: &mut TrustList, network: &Network) -> Result<(), Failure> {
+    pub(super) fn edit(&self, list: &mut TrustList, network: &Network) -> Result<(), CommandError> {
         self.remove.iter().try_for_each(|text| remove(list, text.trim(), network))?;
 
         for reader in &self.add_reader {
@@ -24,14 +24,14 @@ impl Trust {
 
         for text in &self.add_key {
             list.restart_keys.push(parse_key(text).ok_or_else(|| {
-                Failure::usage(format!("--add-key: {text:?} is no public key"))
+                CommandError::usage(format!("--add-key: {text:?} is no public key"))
                     .action("`hypernode key show FILE` prints its 64 hex digits")
             })?);
         }
 
         for text in &self.add_host {
             let host = HostPort::typed(text)
-                .map_err(|why| Failure::usage(format!("--add-host: {why}")))?;
+                .map_err(|why| CommandError::usage(format!("--add-host: {why}")))?;
             list.hosts.retain(|known| *known != host);
             list.hosts.push(host);
         }
@@ -42,7 +42,7 @@ impl Trust {
 }
 
 /// Removes all that has this public key, host or name. A typo must not leave a stolen key in.
-fn remove(list: &mut TrustList, text: &str, network: &Network) -> Result<(), Failure> {
+fn remove(list: &mut TrustList, text: &str, network: &Network) -> Result<(), CommandError> {
     let founder = network
         .founders
         .iter()
@@ -56,7 +56,7 @@ fn remove(list: &mut TrustList, text: &str, network: &Network) -> Result<(), Fai
     list.restart_keys.retain(|known| Some(*known) != key);
     list.hosts.retain(|known| Some(known) != host.as_ref());
     if *list == before {
-        return Err(Failure::usage(format!("--remove: {text:?} is not on the list"))
+        return Err(CommandError::usage(format!("--remove: {text:?} is not on the list"))
             .action("copy a whole key or host from `hypernode network trust`"));
     }
     Ok(())

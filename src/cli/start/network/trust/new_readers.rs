@@ -1,17 +1,17 @@
 //! Checks the readers that a list adds, so that a mistyped host or a missing registration shows
 //! before anybody signs.
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
-use hypernode_base::input::api::ApiClient;
-use hypernode_base::input::peer_client::{PeerClient, with_peer};
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
+use hypernode_cli_support::input::api::ApiClient;
+use hypernode_cli_support::input::peer_client::{PeerClient, with_peer};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::network::trust_list::TrustList;
-use hypernode_node::documents::AccountDocument;
+use hypernode_node::api_types::AccountDocument;
 
 /// Fails if another node answers at a reader's host. Silence gives only a warning, since a keeper
 /// behind the reader's own router may be unable to reach it.
-pub(super) fn visit(list: &TrustList, network: &Network) -> Result<Vec<String>, Failure> {
+pub(super) fn visit(list: &TrustList, network: &Network) -> Result<Vec<String>, CommandError> {
     let mut warnings = Vec::new();
     for reader in list.readers.iter().filter(|reader| !network.readers().contains(reader)) {
         match with_peer(network.id(), &reader.host, async |peer: &mut PeerClient| {
@@ -20,7 +20,7 @@ pub(super) fn visit(list: &TrustList, network: &Network) -> Result<Vec<String>, 
             Ok(key) if key == reader.key => {}
             Ok(key) => {
                 let message = format!("the node at {} has another key: {key}", reader.host);
-                return Err(Failure::new(Exit::Failed, "other_node", message).action(
+                return Err(CommandError::new(Exit::Failed, "other_node", message).action(
                     "correct --add-reader, or give --no-visit if the reader will move there",
                 ));
             }

@@ -1,7 +1,7 @@
 //! Tells the keepers what a list with other readers changes for the notices that holders see.
 
-use hypernode_base::failure::Failure;
-use hypernode_base::global_options::GlobalOptions;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::global_options::GlobalOptions;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::network::trust_list::TrustList;
 use hypernode_core::types::text::plain;
@@ -32,7 +32,7 @@ pub(super) fn list_changes(
     warnings
 }
 
-fn ask_node(list: &TrustList, global: &GlobalOptions) -> Result<NoticesDocument, Failure> {
+fn ask_node(list: &TrustList, global: &GlobalOptions) -> Result<NoticesDocument, CommandError> {
     let keys = Vec::from_iter(list.readers.iter().map(|reader| reader.key.to_string()));
     global.client()?.fetch_json(&format!("/v1/notices?next_readers={}", keys.join(",")))
 }

@@ -3,7 +3,7 @@
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::network::trust_list::SignedList;
-use hypernode_node::documents::keepers::TrustDocument;
+use hypernode_node::api_types::keepers::TrustDocument;
 
 use super::Trust;
 

@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use hypernode_base::failure::Failure;
-use hypernode_base::text::output::{Output, escape_path, print_stderr, shell_quote};
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::text::output::{Output, escape_path, print_stderr, shell_quote};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::network::trust_list::TrustList;
-use hypernode_node::documents::keepers::{MemberElsewhere, TrustDocument};
+use hypernode_node::api_types::keepers::{MemberElsewhere, TrustDocument};
 use hypernode_units::number::format_count;
 
 use super::{Purpose, TrustReport};
@@ -50,7 +50,7 @@ pub(super) fn print_in_force(
     report: &TrustReport,
     network: &Network,
     out: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     match report.in_force {
         0 => out.line(format_args!("{} has had no trust list. Its file names:", network.name))?,
         number => out.line(format_args!("Trust list {number} of {} is in force:", network.name))?,
@@ -66,7 +66,7 @@ pub(super) fn print_new_list(
     reach: Reach,
     file: Option<&Path>,
     out: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let is_change = purpose == Purpose::Change;
     if is_change {
         let TrustReport { list, id, .. } = report;
@@ -108,7 +108,11 @@ pub(super) fn print_new_list(
 }
 
 /// What `network restart` prints when the nodes are divided, and need a list.
-fn print_reunion(report: &TrustReport, network: &Network, out: &mut Output) -> Result<(), Failure> {
+fn print_reunion(
+    report: &TrustReport,
+    network: &Network,
+    out: &mut Output,
+) -> Result<(), CommandError> {
     let TrustReport { list, id, .. } = report;
     out.line(format_args!(
         "The nodes of {} are divided. Trust list {} makes one chain win: it keeps the restarts on that chain, and voids all others. Its id is\n{id}",
@@ -144,7 +148,7 @@ fn print_next_signature(
     command: &str,
     file: Option<&Path>,
     out: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     if report.missing_signatures > 0 {
         let missing = format_count(report.missing_signatures as u64, "more signature");
         out.line(format_args!("Nothing is sent. It needs at least {missing} of these keys:"))?;
@@ -162,7 +166,11 @@ fn print_next_signature(
 }
 
 /// Marks what the list adds with `+`, and what it removes with `-`.
-fn print_rows(report: &TrustReport, network: &Network, out: &mut Output) -> Result<(), Failure> {
+fn print_rows(
+    report: &TrustReport,
+    network: &Network,
+    out: &mut Output,
+) -> Result<(), CommandError> {
     let old = rows(&TrustList::after(network), network);
     let new = rows(&report.list, network);
     for row in &new {
@@ -174,7 +182,7 @@ fn print_rows(report: &TrustReport, network: &Network, out: &mut Output) -> Resu
     print_warnings(report, out)
 }
 
-fn print_warnings(report: &TrustReport, out: &mut Output) -> Result<(), Failure> {
+fn print_warnings(report: &TrustReport, out: &mut Output) -> Result<(), CommandError> {
     out.flush()?;
     for warning in &report.warnings {
         print_stderr(format_args!("warning: {warning}"));

@@ -1,7 +1,7 @@
 //! Holders register without an IPv4 address of their own, and are paid exactly or not at all.
 
 use hypernode_core::contract::event::Input;
-use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
+use hypernode_core::contract::ledger_news::{LedgerError, LedgerNews};
 use hypernode_core::retention::policy::Keep;
 
 use super::coin::{Coin, MAIN, owner};
@@ -70,7 +70,7 @@ fn node_writes_no_payout_until_it_can_read_its_ledger_again() {
     let folder = coin.mesh.dir(ANNA).join("payouts");
     let pay = ["rewards", "--amount", "700", "--from", "0", "--payout", folder.to_str().unwrap()];
 
-    let fault = LedgerFault::Missing("no such file".to_owned());
+    let fault = LedgerError::Missing("no such file".to_owned());
     coin.mesh.handle(ANNA, Input::Ledger(LedgerNews::Fault(fault)));
     let refused = coin.mesh.on(ANNA, &pay);
     assert!(String::from_utf8_lossy(&refused.stderr).contains("cannot say who has sold"));

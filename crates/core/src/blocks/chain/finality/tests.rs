@@ -9,7 +9,7 @@ use std::rc::Rc;
 use super::Breach;
 use crate::blocks::chain::HeaderVerdict;
 use crate::contract::note::Ruling;
-use crate::contract::tables::{Reader, Table, index_key, main_record, point_key};
+use crate::contract::tables::{DbView, Table, index_key, main_record, point_key};
 use crate::finality::certificates::AddSealResult;
 use crate::fixture::single_node::SingleNode;
 use crate::fixture::{self, Disk, key};

@@ -14,7 +14,7 @@ use crate::rules::quorum::Electorate;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Round, Slot};
 use crate::types::message::compact::{CompactMessage, Positions, Series, VotersTag};
-use crate::types::message::{Message, Tip};
+use crate::types::message::{PeerMessage, Tip};
 use crate::types::tx::{Subject, Tx};
 
 impl Fixture {
@@ -86,8 +86,8 @@ fn only_peers_with_our_seal_get_numbers() {
     let next = test.tx(8);
     test.take(BATCH_MS, &next, None);
     let mut by_id = test.tick(2 * BATCH_MS);
-    by_id.retain(|(_, message)| !matches!(message, Message::Compact(_)));
-    assert_eq!(by_id, [(5, Message::Have(vec![next.id()]))]);
+    by_id.retain(|(_, message)| !matches!(message, PeerMessage::Compact(_)));
+    assert_eq!(by_id, [(5, PeerMessage::Have(vec![next.id()]))]);
 }
 
 #[test]

@@ -71,8 +71,8 @@ fn one_reader_cannot_keep_an_old_report_alive() {
 fn answer_with_a_long_text_or_an_absurd_amount_is_malformed() {
     let is_decoded = |report| {
         let reply = InquiryMessage::Reply(Box::new(Reply { seen_at: None, report: Some(report) }));
-        let frame = Message::Inquiry(reply).to_frame();
-        Message::from_body(112, &frame[5..]).is_ok_and(|it| it.is_some())
+        let frame = PeerMessage::Inquiry(reply).to_frame();
+        PeerMessage::from_body(112, &frame[5..]).is_ok_and(|it| it.is_some())
     };
     assert!(is_decoded(truth()));
     assert!(!is_decoded(LedgerReport { balance: i128::MIN, ..truth() }));

@@ -17,7 +17,9 @@ use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
 use crate::types::message::inquiry::shorten;
 use crate::types::network::Network;
-use crate::types::pow::{AddressForms, COIN, Order, OrderKind, PowAddress, PowBlock};
+use crate::types::pow::{
+    AddressForms, COIN, PowAddress, PowBlock, RegistryRequest, RegistryRequestKind,
+};
 
 /// The most memory that the events take. It holds about 10,000 ordinary rows.
 const HISTORY_BYTES_MAX: usize = 4 * 1024 * 1024;
@@ -31,7 +33,7 @@ const ROW_TEXT_BYTES_MAX: usize = 1024;
 pub(super) struct LedgerEvent {
     pub height: u64,
     /// `None` for a member that was dropped.
-    pub order: Option<Order>,
+    pub order: Option<RegistryRequest>,
     /// `None` without a row, and for a row below the network's first height.
     pub verdict: Option<Verdict>,
     /// The registration that this event has ended.
@@ -177,17 +179,17 @@ impl History {
 
 impl LedgerEvent {
     /// The event of a row that has ended no registration, and lacks no collateral.
-    fn of_row(height: u64, order: &Order, verdict: Option<Verdict>) -> LedgerEvent {
+    fn of_row(height: u64, order: &RegistryRequest, verdict: Option<Verdict>) -> LedgerEvent {
         let sender = shorten(&order.sender, ROW_TEXT_BYTES_MAX);
         let data = shorten(&order.data, ROW_TEXT_BYTES_MAX);
-        let order = Some(Order { sender, data, ..*order });
+        let order = Some(RegistryRequest { sender, data, ..*order });
         LedgerEvent { height, order, verdict, ended: None, missing: 0 }
     }
 
     fn subjects(&self, network: &Network) -> impl Iterator<Item = Subject> + use<> {
         let sender = self.order.as_ref().and_then(|order| AddressForms::All.read(&order.sender));
         let named = match &self.order {
-            Some(order) if order.kind == OrderKind::Register => {
+            Some(order) if order.kind == RegistryRequestKind::Register => {
                 // The data may be malformed, so any word of it may be the node's address.
                 let mut words = order.data.split(|letter: char| !letter.is_ascii_alphanumeric());
                 words.find_map(|word| Address::parse(word, network.prefix()).ok())

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::LedgerFollower;
 use super::history::Subject;
 use crate::coin::registry::growth::Growth;
-use crate::contract::ledger_news::LedgerFault;
+use crate::contract::ledger_news::LedgerError;
 use crate::rules::registration::{IpRule, Removal, Verdict};
 use crate::rules::registry::Registry;
 use crate::types::address::Address;
@@ -16,14 +16,16 @@ use crate::types::message::inquiry::{
     EndCause, Ending, Facts, LedgerReport, Question, RefusedRow, TEXT_BYTES_MAX, shorten,
 };
 use crate::types::network::Network;
-use crate::types::pow::{LedgerTip, Order, OrderKind, PowAddress, coins, units_of_decimal};
+use crate::types::pow::{
+    LedgerTip, PowAddress, RegistryRequest, RegistryRequestKind, coins, units_of_decimal,
+};
 
 /// What a node has read in its ledger up to some height, for the `registry` commands.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct LedgerExtract {
     pub height: u64,
     /// The rows that register or unregister, in ledger order.
-    pub rows: Vec<(Order, Verdict)>,
+    pub rows: Vec<(RegistryRequest, Verdict)>,
     /// The members that lost their collateral, each with the height of that block.
     pub dropped: Vec<(u64, Registered)>,
     /// Whether `rows` and `dropped` reach back to the start of the ledger.
@@ -105,7 +107,7 @@ impl LedgerFollower {
     /// The end of the ledger. `None` until we have reached it, and while the file is unreadable.
     /// Locks and rollbacks last only a moment, and do not count.
     pub fn readable_tip(&self) -> Option<LedgerTip> {
-        let is_readable = matches!(self.fault, None | Some(LedgerFault::Locked));
+        let is_readable = matches!(self.fault, None | Some(LedgerError::Locked));
         if !(self.has_reached_end && is_readable && self.damaged_block.is_none()) {
             return None;
         }
@@ -198,7 +200,7 @@ impl LedgerFollower {
         let mut orders =
             sent.take_while(|event| event.height == height).flat_map(|event| &event.order);
         orders.any(|order| {
-            order.kind == OrderKind::Unregister
+            order.kind == RegistryRequestKind::Unregister
                 && Removal::read_by_rule(order, rule).is_ok_and(|removal| removal.address == node)
         })
     }
@@ -232,7 +234,7 @@ impl LedgerFollower {
             None => {
                 let ending = self.history.newest(Subject::Ended(*node));
                 let is_after_ending = ending.is_none_or(|(ended, _)| number > ended);
-                order.kind == OrderKind::Register && is_after_ending
+                order.kind == RegistryRequestKind::Register && is_after_ending
             }
         };
         // A row from before the network began may be that of a Python node.

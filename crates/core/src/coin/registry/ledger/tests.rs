@@ -9,7 +9,7 @@ mod reports;
 
 use super::*;
 use crate::types::address::Address;
-use crate::types::pow::{COIN, Order, OrderKind, PowRow};
+use crate::types::pow::{COIN, PowRow, RegistryRequest, RegistryRequestKind};
 
 const CONTROLLER: PowAddress = PowAddress([0xcc; 28]);
 const BLOCK_MS: u64 = 600_000;
@@ -37,19 +37,19 @@ fn owner(number: u8) -> PowAddress {
     PowAddress([number; 28])
 }
 
-fn order(sender: PowAddress, kind: OrderKind, (ip, key): (u8, u8)) -> PowRow {
+fn order(sender: PowAddress, kind: RegistryRequestKind, (ip, key): (u8, u8)) -> PowRow {
     let address = Address::of_bytes(&[key; 32], 0x19);
     let data = format!("8.8.8.{ip}:6969:{address}");
-    let order = Order { height: 1, sender: sender.to_string(), kind, data };
+    let order = RegistryRequest { height: 1, sender: sender.to_string(), kind, data };
     PowRow { order: Some(Box::new(order)), ..pay(sender, 0) }
 }
 
 fn register(who: u8, ip: u8, key: u8) -> PowRow {
-    order(owner(who), OrderKind::Register, (ip, key))
+    order(owner(who), RegistryRequestKind::Register, (ip, key))
 }
 
 fn unregister(who: PowAddress, ip: u8, key: u8) -> PowRow {
-    order(who, OrderKind::Unregister, (ip, key))
+    order(who, RegistryRequestKind::Unregister, (ip, key))
 }
 
 /// A row that gives coins to an address, or takes them away if `coins` is negative.
@@ -184,7 +184,7 @@ fn ledger_that_is_not_read_to_its_end_gives_no_registry() {
 #[test]
 fn ledger_that_is_being_written_still_gives_its_registry() {
     let mut follower = following(blocks(7));
-    follower.receive(&LedgerNews::Fault(LedgerFault::Locked));
+    follower.receive(&LedgerNews::Fault(LedgerError::Locked));
     assert_eq!(owners(&follower, 2), Some(vec![1]));
 }
 
@@ -192,11 +192,11 @@ fn ledger_that_is_being_written_still_gives_its_registry() {
 fn unreadable_ledger_gives_no_registry_until_blocks_come_again() {
     let mut follower = following(blocks(7));
     let revision = follower.revision();
-    follower.receive(&LedgerNews::Fault(LedgerFault::Disordered));
-    assert_eq!(follower.fault(), Some(&LedgerFault::Disordered));
+    follower.receive(&LedgerNews::Fault(LedgerError::Disordered));
+    assert_eq!(follower.fault(), Some(&LedgerError::Disordered));
     assert_eq!(owners(&follower, 2), None);
     assert_eq!(follower.revision(), revision + 1);
-    follower.receive(&LedgerNews::Fault(LedgerFault::Disordered));
+    follower.receive(&LedgerNews::Fault(LedgerError::Disordered));
     assert_eq!(follower.revision(), revision + 1, "nothing new");
     feed_blocks(&mut follower, Vec::new());
     assert_eq!((follower.fault(), owners(&follower, 2)), (None, Some(vec![1])));

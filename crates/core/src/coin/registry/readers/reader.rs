@@ -11,7 +11,7 @@ use crate::rules::registry::WEIGHT_MAX;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered, registry_digest};
 use crate::types::clock::{Monotonic, Round};
 use crate::types::hash::Hash;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::message::compact::{CompactMessage, RegistryChanges};
 use crate::types::message::reading::{Reading, ReadingMessage};
 use crate::types::network::LedgerReader;
@@ -122,7 +122,7 @@ impl Reader {
         let to = vec![subscription.peer];
         if !subscription.have_changes_failed {
             let request = CompactMessage::WantChanges { registry: digest, since: held };
-            ctx.out.broadcast(to, Message::Compact(request));
+            ctx.out.broadcast(to, PeerMessage::Compact(request));
         } else {
             send(ctx, to, ReadingMessage::WantRegistry(digest));
         }

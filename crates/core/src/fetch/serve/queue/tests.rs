@@ -8,7 +8,7 @@ use crate::fixture;
 use crate::p2p::peers::Peer;
 use crate::types::clock::Monotonic;
 use crate::types::hash::Hash;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 
 fn peer(id: u64, masternode: bool) -> Peer {
     let endpoint = fixture::endpoint(1);
@@ -17,11 +17,11 @@ fn peer(id: u64, masternode: bool) -> Peer {
     peer
 }
 
-fn request(number: u64) -> Message {
-    Message::WantSeals { request: 0, after: number }
+fn request(number: u64) -> PeerMessage {
+    PeerMessage::WantSeals { request: 0, after: number }
 }
 
-fn next_request(queue: &mut WorkQueue) -> Option<(PeerId, Message)> {
+fn next_request(queue: &mut WorkQueue) -> Option<(PeerId, PeerMessage)> {
     let (peer, work) = queue.next(Monotonic(0), |_| true)?;
     Some((peer, work.request()?.clone()))
 }
@@ -94,7 +94,7 @@ fn newcomer_does_not_go_first_until_it_has_cost_as_much_as_others() {
 #[test]
 fn newer_request_of_a_kind_takes_the_place_of_the_older() {
     let mut queue = WorkQueue::default();
-    let find = Message::Find { request: 0, locator: Vec::new() };
+    let find = PeerMessage::Find { request: 0, locator: Vec::new() };
     for message in [request(1), find.clone(), request(2)] {
         queue.add_request(&peer(1, true), message);
     }

@@ -80,7 +80,7 @@ impl Fixture {
         for (id, chain) in (1..).zip(chains.iter().flat_map(|chain| [chain, chain])) {
             self.join(id, 2, tip_of(chain), Behaviour::Honest(Rc::new(chain.clone())));
             self.run(&[], ANSWER_MS);
-            self.event(|test, ctx| test.peers.on_disconnected(ctx, PeerId(id), Fault::None));
+            self.event(|test, ctx| test.peers.on_disconnected(ctx, PeerId(id), Blame::None));
         }
         self.disk.entries.keys().filter(|(table, _)| *table == Table::Bodies).count()
     }

@@ -12,7 +12,7 @@ fn headers_whose_bodies_are_nowhere_fill_one_window_and_leave_room_for_a_better_
     test.join(2, 2, tip_at(tip_of(&hollow).point, 99_999), Behaviour::Hollow(hollow.clone()));
     assert_eq!(test.run(&better, 8 * ANSWER_MS), None);
     assert_eq!(fixture::headers_ahead(&test.chain), WINDOW_MAX, "no more than a window");
-    test.event(|test, ctx| test.peers.on_disconnected(ctx, PeerId(2), Fault::None));
+    test.event(|test, ctx| test.peers.on_disconnected(ctx, PeerId(2), Blame::None));
     test.join(3, 3, tip_of(&better), Behaviour::Honest(better.clone()));
     assert!(test.run(&better, 10 * 60_000).is_some());
     assert!(fixture::headers_ahead(&test.chain) <= WINDOW_MAX);
@@ -25,7 +25,7 @@ fn with_headers_without_bodies() -> Fixture {
     let hollow = test.line(1, 2, 200);
     test.join(2, 2, tip_of(&hollow), Behaviour::Hollow(hollow.clone()));
     assert_eq!(test.run(&hollow, 1_000), None);
-    test.event(|test, ctx| test.peers.on_disconnected(ctx, PeerId(2), Fault::None));
+    test.event(|test, ctx| test.peers.on_disconnected(ctx, PeerId(2), Blame::None));
     test
 }
 
@@ -56,9 +56,9 @@ fn flood_of_tips_and_unwanted_answers_causes_few_looks_at_the_chain() {
     for _ in 0..1_000 {
         test.ms += 1;
         test.event(|test, _| test.show(3, tip));
-        test.receive(PeerId(3), &Message::Intersect { request: 0, point: tip.point });
-        test.receive(PeerId(3), &Message::Headers { request: 0, headers: Vec::new() });
-        test.receive(PeerId(3), &Message::Bodies { request: 0, bodies: vec![Vec::new()] });
+        test.receive(PeerId(3), &PeerMessage::Intersect { request: 0, point: tip.point });
+        test.receive(PeerId(3), &PeerMessage::Headers { request: 0, headers: Vec::new() });
+        test.receive(PeerId(3), &PeerMessage::Bodies { request: 0, bodies: vec![Vec::new()] });
         looks.insert(test.sync.ticked_at);
     }
     assert_eq!(looks.len(), 11);

@@ -2,13 +2,13 @@
 
 use std::rc::Rc;
 
-use super::{AddSealResult, Checked, Fixture, SealChain, network, open, voters};
+use super::{AddSealResult, CheckedPage, Fixture, SealChain, network, open, voters};
 use crate::contract::event::PeerId;
 use crate::contract::note::Ruling;
 use crate::fetch::serve;
 use crate::fixture::ChainBuilder;
 use crate::types::checkpoint::{Checkpoint, voters_digest};
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::network::{Listed, Network};
 
 /// The network with a checkpoint listed, as the next of a line, that brings these voters.
@@ -40,17 +40,17 @@ fn listed_checkpoint_replaces_the_voters_and_outranks_their_certificate() {
     assert_eq!((conflict.ruling, conflict.held), (Ruling::Listed, listed));
     // It has no certificate, so it is not served. And peers are asked only for the seals after it.
     let (_, sent) = test.event(|_, ctx| serve::send_seals(ctx, PeerId(9), 1, 0));
-    assert!(matches!(&sent[0].1, Message::Seals { seals, .. } if seals.len() == 2), "{sent:?}");
+    assert!(matches!(&sent[0].1, PeerMessage::Seals { seals, .. } if seals.len() == 2), "{sent:?}");
     for after in [2, u64::MAX - 1, u64::MAX] {
         let (_, sent) = test.event(|_, ctx| serve::send_seals(ctx, PeerId(9), 1, after));
-        assert!(matches!(&sent[0].1, Message::Seals { seals, .. } if seals.is_empty()));
+        assert!(matches!(&sent[0].1, PeerMessage::Seals { seals, .. } if seals.is_empty()));
     }
     let (peer, number, after) = test.join(2, 4).expect("it has newer ones");
     assert_eq!(after, 3);
     let electorate = test.certificates.electorate().clone();
     let mut new = SealChain { seals: Vec::new(), last: listed, electorate: (*electorate).clone() };
     new.grow(&test.builder, 1, "new");
-    assert_eq!(test.answer(peer, number, &new.seals).1, Checked::default());
+    assert_eq!(test.answer(peer, number, &new.seals).1, CheckedPage::default());
     let mut again = open(&test.builder, &test.disk).expect("whole");
     assert_eq!(again.find_contradiction(&test.disk), None);
     assert_eq!(again.last(), &new.last);
@@ -75,7 +75,7 @@ fn certificate_of_a_listed_checkpoint_is_fetched_afterwards_and_served_to_newcom
         test.answer(peer, number, answer);
         assert_eq!(test.later(60_000), None, "but only once");
         let (_, sent) = test.event(|_, ctx| serve::send_seals(ctx, PeerId(9), 1, 0));
-        assert!(matches!(&sent[0].1, Message::Seals { seals, .. } if seals.len() == served));
+        assert!(matches!(&sent[0].1, PeerMessage::Seals { seals, .. } if seals.len() == served));
     }
     assert_eq!(test.join_with(5, line.last.seal()), None);
 }

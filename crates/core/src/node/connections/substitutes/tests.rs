@@ -1,8 +1,8 @@
 //! Tests of [`Substitutes`], with a dial list of the members 2 to 9 and the candidates 10 to 40.
 
 use super::*;
-use crate::contract::discovery::DialFailure;
-use crate::contract::event::{Fault, Output, PeerId};
+use crate::contract::discovery::DialError;
+use crate::contract::event::{Blame, Output, PeerId};
 use crate::contract::tables::Batch;
 use crate::fixture::{self, ChainBuilder, Disk, key};
 use crate::p2p::peers::Target;
@@ -65,8 +65,8 @@ impl Fixture {
                 trials,
             );
             peers.dial(&mut ctx);
-            for effect in ctx.out.take(Batch::default()) {
-                let (Output::Dial { endpoint: to } | Output::DialMember { endpoint: to }) = effect
+            for output in ctx.out.take(Batch::default()) {
+                let (Output::Dial { endpoint: to } | Output::DialMember { endpoint: to }) = output
                 else {
                     continue;
                 };
@@ -78,7 +78,7 @@ impl Fixture {
                     let hello = builder.hello(&key(number), channel, true);
                     assert!(peers.hello(&mut ctx, id, &hello, &builder.anchor.state));
                 } else {
-                    peers.on_dial_failed(&mut ctx, to, DialFailure::Silent);
+                    peers.on_dial_failed(&mut ctx, to, DialError::Silent);
                 }
             }
         }
@@ -89,7 +89,7 @@ impl Fixture {
         let mut ctx = fixture::event_context(&self.builder.network, self.now, &disk);
         self.open.retain(|it| *it != number);
         reason.into_iter().for_each(|it| self.peers.bye(id, it));
-        self.peers.on_disconnected(&mut ctx, id, Fault::None);
+        self.peers.on_disconnected(&mut ctx, id, Blame::None);
     }
 
     fn kept(&self) -> Vec<u8> {

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use super::*;
 use crate::contract::event::RequestId;
 use crate::contract::tables::{RowKind, Table};
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::seal::Step;
 use crate::types::sign::{SignRecord, VoteRecord};
 
@@ -16,8 +16,8 @@ fn running() -> FlushSchedule {
     schedule
 }
 
-fn run<const N: usize>(schedule: &mut FlushSchedule, now: u64, effects: [Output; N]) -> String {
-    let outputs = schedule.rewrite(Monotonic(now), effects.into());
+fn run<const N: usize>(schedule: &mut FlushSchedule, now: u64, outputs: [Output; N]) -> String {
+    let outputs = schedule.rewrite(Monotonic(now), outputs.into());
     outputs.iter().map(kind).collect::<Vec<_>>().join(" ")
 }
 
@@ -42,7 +42,7 @@ fn guard() -> Output {
 }
 
 fn send() -> Output {
-    Output::Send { peers: Vec::new(), message: Rc::new(Message::Ping { nonce: 1 }) }
+    Output::Send { peers: Vec::new(), message: Rc::new(PeerMessage::Ping { nonce: 1 }) }
 }
 
 fn reply(answer: Answer) -> Output {

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::contract::event_context::EventContext;
-use crate::contract::tables::{self, Overlay, Reader, Table};
+use crate::contract::tables::{self, DbView, Overlay, Table};
 use crate::finality::conflicting_certificates::ConflictingCertificate;
 use crate::finality::halt::{self, HaltReason};
 use crate::rules::refusal::Refusal;
@@ -12,7 +12,7 @@ use crate::types::network::Listed;
 use crate::types::seal::Seal;
 
 impl World {
-    /// Runs `act` on the node as if it were an event, and carries out the effects.
+    /// Runs `act` on the node as if it were an event, and carries out the outputs.
     fn act<T>(&mut self, act: impl FnOnce(&mut Node, &mut EventContext) -> T) -> T {
         let before = self.disk.clone();
         let now = at(&self.builder.network, self.ms);
@@ -23,8 +23,8 @@ impl World {
             budget: Default::default(),
         };
         let done = act(&mut self.node, &mut ctx);
-        let effects = ctx.out.take(ctx.db.into_batch());
-        self.perform(effects);
+        let outputs = ctx.out.take(ctx.db.into_batch());
+        self.perform(outputs);
         done
     }
 

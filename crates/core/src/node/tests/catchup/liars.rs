@@ -48,7 +48,10 @@ fn peer_with_unlinked_headers_is_banned_and_peer_without_headers_is_not() {
     assert!(world.run(20_000, |world| world.headers_wanted > asked));
     world.under_way.clear();
     let request = (1..20).find(|request| {
-        world.receive(PeerId(2), Message::Headers { request: *request, headers: headers.clone() });
+        world.receive(
+            PeerId(2),
+            PeerMessage::Headers { request: *request, headers: headers.clone() },
+        );
         !world.blamed().is_empty()
     });
     assert!(request.is_some());

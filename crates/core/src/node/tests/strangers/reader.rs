@@ -15,11 +15,11 @@ use crate::types::clock::{Monotonic, Now, Round, Slot};
 use crate::types::endpoint::Endpoint;
 use crate::types::hash::{Hash, hash};
 use crate::types::key::SecretKey;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::message::reading::ReadingMessage;
 use crate::types::message::restart::Restart;
 use crate::types::network::Network;
-use crate::types::pow::{COIN, Order, OrderKind, PowAddress, PowBlock, PowRow};
+use crate::types::pow::{COIN, PowAddress, PowBlock, PowRow, RegistryRequest, RegistryRequestKind};
 
 pub(super) const ROUND: Round = Round(5);
 const RESTART_KEYS: std::ops::Range<u8> = 101..110;
@@ -67,7 +67,7 @@ impl Reader {
         let endpoint = Endpoint { ip: [9, high, low, 1].into(), port: 1 };
         self.step(Input::Connected { peer, endpoint, dialled, channel });
         let hello = self.builder.hello(&SecretKey::from_seed(channel.0), channel, dialled);
-        self.receive(peer, &Message::Hello(hello).to_frame());
+        self.receive(peer, &PeerMessage::Hello(hello).to_frame());
         assert!(self.is_connected(peer));
         peer
     }
@@ -117,10 +117,10 @@ impl Reader {
             if let Output::Persist(batch) = output {
                 self.disk.write(batch);
             } else if let Output::Send { peers, message } = output {
-                if let Message::WantSeals { request, .. } = *message {
+                if let PeerMessage::WantSeals { request, .. } = *message {
                     self.seal_request = Some((peers[0], request));
                 }
-                if let Message::Reading(ReadingMessage::Readings(list)) = &*message {
+                if let PeerMessage::Reading(ReadingMessage::Readings(list)) = &*message {
                     self.registry = list.last().expect("the ledger is fresh").registry;
                 }
                 self.record(&peers, &message.to_frame());
@@ -136,7 +136,7 @@ impl Reader {
 
 /// What a driver makes of a frame, if it is valid.
 pub(super) fn input_of(peer: PeerId, frame: &[u8]) -> Option<Input> {
-    let (message, bytes) = (Message::from_frame(frame)?, u32::try_from(frame.len()).ok()?);
+    let (message, bytes) = (PeerMessage::from_frame(frame)?, u32::try_from(frame.len()).ok()?);
     Some(Input::Received { peer, message: Rc::new(message), bytes })
 }
 
@@ -163,7 +163,12 @@ fn ledger(network: &Network, registered: u16) -> Vec<PowBlock> {
         let (id, [high, low]) = (hash("owner", &[&number.to_be_bytes()]), number.to_be_bytes());
         let owner = PowAddress(*id.0.first_chunk().unwrap());
         let data = format!("8.{high}.{low}.8:6969:{}", Address::of_bytes(&id.0, 0x19));
-        let order = Order { height: 2, sender: owner.to_string(), kind: OrderKind::Register, data };
+        let order = RegistryRequest {
+            height: 2,
+            sender: owner.to_string(),
+            kind: RegistryRequestKind::Register,
+            data,
+        };
         let (received, order) =
             if height == 1 { (10_000 * COIN, None) } else { (0, Some(Box::new(order))) };
         PowRow { sender: None, recipient: Some(owner), sent: 0, received, order }

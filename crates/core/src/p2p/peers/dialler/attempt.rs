@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use crate::contract::discovery::DialFailure;
+use crate::contract::discovery::DialError;
 use crate::types::clock::Monotonic;
 use crate::types::key::PublicKey;
 use crate::types::message::ByeReason;
@@ -58,7 +58,7 @@ pub(crate) enum DialPace {
 /// How a dial, or the connection that came of it, has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DialOutcome {
-    Failed(DialFailure),
+    Failed(DialError),
     /// The connection was made and has ended, with the reason if one side gave one.
     Closed(Option<ByeReason>),
 }

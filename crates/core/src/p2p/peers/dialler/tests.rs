@@ -58,10 +58,10 @@ impl Fixture {
         while self.now < until {
             let mut out = Outbox::default();
             let mut next = self.dialler.dial(self.now, &connections, &mut out);
-            for effect in out.take(Batch::default()) {
-                self.lookups += usize::from(matches!(effect, Output::Resolve { .. }));
-                if let Output::Dial { endpoint } | Output::DialMember { endpoint } = effect {
-                    let silent = DialOutcome::Failed(DialFailure::Silent);
+            for output in out.take(Batch::default()) {
+                self.lookups += usize::from(matches!(output, Output::Resolve { .. }));
+                if let Output::Dial { endpoint } | Output::DialMember { endpoint } = output {
+                    let silent = DialOutcome::Failed(DialError::Silent);
                     self.dialler.on_dial_ended(endpoint, silent, self.now, None, &mut self.rng);
                     dials.push(endpoint);
                     next = self.now.plus(1);

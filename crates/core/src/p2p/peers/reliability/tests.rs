@@ -1,7 +1,7 @@
 //! How often unreliable peers are drawn, and what makes them so.
 
 use super::{ClosedPeer, FAILURE_SCORE_MAX, SCORED_PEERS_MAX};
-use crate::contract::event::{Fault, PeerId};
+use crate::contract::event::{Blame, PeerId};
 use crate::fixture::{self, ChainBuilder, Disk};
 use crate::p2p::peers::Peers;
 use crate::types::key::PublicKey;
@@ -36,7 +36,7 @@ impl Fixture {
 
     fn hang_up(&mut self, peer: PeerId, owes: bool) {
         let mut ctx = fixture::event_context(&self.builder.network, 0, &self.disk);
-        self.peers.on_disconnected(&mut ctx, peer, Fault::None);
+        self.peers.on_disconnected(&mut ctx, peer, Blame::None);
         self.gone(owes);
     }
 

@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::types::codec;
-use crate::types::message::Message;
+use crate::types::message::PeerMessage;
 use crate::types::message::compact::CompactMessage;
 use crate::types::message::trust::TrustMessage;
 
@@ -31,22 +31,26 @@ pub(super) fn encode_trust(message: &TrustMessage) -> Vec<u8> {
     codec::encode_with_prefix(&[TRUST_PREFIX], message)
 }
 
-pub(super) fn decode_kind_113(bytes: Vec<u8>) -> Option<Message> {
+pub(super) fn decode_kind_113(bytes: Vec<u8>) -> Option<PeerMessage> {
     if let Some(name) = bytes.strip_prefix(BOARD_NAME_PREFIX) {
-        return String::from_utf8(name.to_vec()).ok().map(Message::BoardName);
+        return String::from_utf8(name.to_vec()).ok().map(PeerMessage::BoardName);
     }
-    Some(if bytes == STARTING_OVER { Message::StartingOver } else { Message::LineVerdicts(bytes) })
+    Some(if bytes == STARTING_OVER {
+        PeerMessage::StartingOver
+    } else {
+        PeerMessage::LineVerdicts(bytes)
+    })
 }
 
-pub(super) fn decode_kind_114(bytes: Vec<u8>) -> Option<Message> {
+pub(super) fn decode_kind_114(bytes: Vec<u8>) -> Option<PeerMessage> {
     match bytes.split_first() {
         Some((&COMPACT_PREFIX, rest)) => {
-            decode(rest).filter(CompactMessage::is_within_limits).map(Message::Compact)
+            decode(rest).filter(CompactMessage::is_within_limits).map(PeerMessage::Compact)
         }
         Some((&TRUST_PREFIX, rest)) => {
-            decode(rest).filter(TrustMessage::is_within_limits).map(Message::Trust)
+            decode(rest).filter(TrustMessage::is_within_limits).map(PeerMessage::Trust)
         }
-        _ => String::from_utf8(bytes).ok().map(Message::Mailbox),
+        _ => String::from_utf8(bytes).ok().map(PeerMessage::Mailbox),
     }
 }
 

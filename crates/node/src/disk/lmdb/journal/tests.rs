@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use hypernode_core::contract::tables::{self, Batch, Reader, Table};
+use hypernode_core::contract::tables::{self, Batch, DbView, Table};
 use hypernode_core::types::hash::Hash;
 
 use super::super::{DATA_FILE, Depth, ReadOnlyStore, Store, StoreError, inspect};
@@ -34,7 +34,7 @@ fn delete(number: u64) -> Batch {
     Batch([((Table::Pool, tables::index_key(number)), None)].into())
 }
 
-fn numbers(reader: &dyn Reader) -> Vec<u64> {
+fn numbers(reader: &dyn DbView) -> Vec<u64> {
     let rows = tables::entries(reader, Table::Pool, Vec::new());
     rows.map(|(key, _)| u64::from_be_bytes(key.try_into().unwrap())).collect()
 }

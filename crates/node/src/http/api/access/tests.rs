@@ -10,11 +10,11 @@ use smol::net::unix::UnixStream;
 use tempfile::TempDir;
 
 use super::*;
+use crate::api_types::Token;
 use crate::apps::Apps;
 use crate::disk::backup_file::Backup;
 use crate::disk::restore_file::LastBackup;
 use crate::disk::settings::SettingsFile;
-use crate::documents::Token;
 use crate::engine::tests::parts;
 use crate::host::clock::SystemClock;
 use crate::http::api::login::{Login, LoginFile};

@@ -3,7 +3,7 @@
 use hypernode_core::contract::registry_status::ReaderState;
 
 use super::{MetricsWriter, label, seconds};
-use crate::documents::maintainer::MaintainerDocument;
+use crate::api_types::maintainer::MaintainerDocument;
 
 impl MetricsWriter {
     /// On a node that is no reader, these metrics have no series.

@@ -9,15 +9,15 @@ use hypernode_core::contract::event::IntendedRegistration;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::Monotonic;
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::message::preferences::{AlertPreferences, OwnerWishes};
+use hypernode_core::types::message::preferences::{AlertPreferences, OwnerAlertSettings};
 use hypernode_core::types::network::Source;
 use hypernode_units::time_zone;
 use jiff::tz::TimeZone;
 
 use super::watched_owners::WatchedOwners;
+use crate::api_types::{MemberNames, OwnerDocument};
 use crate::disk::file_io::is_shortage;
 use crate::disk::settings::SettingsFile;
-use crate::documents::{MemberNames, OwnerDocument};
 use crate::http::api::{ApiContext, ApiError};
 use crate::settings::Settings;
 use crate::settings::saved::SavedSettings;
@@ -194,7 +194,7 @@ impl OwnerSettings {
         let mut engine = context.engine.borrow_mut();
         engine.set_change(self.saved().change.clone());
         engine.apply_settings(&self.in_force(), self.registration());
-        engine.set_owner_wishes(OwnerWishes {
+        engine.set_alert_settings(OwnerAlertSettings {
             preferences: self.own_preferences().for_watchers(),
             board_name: self.in_force().board_name.clone(),
         });

@@ -8,7 +8,7 @@ use hypernode_core::contract::event::PeerId;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::Monotonic;
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::message::preferences::AlertPreferences;
 use serde::{Deserialize, Serialize};
 
@@ -57,10 +57,10 @@ impl WatchedOwners {
     }
 
     /// Keeps the preferences or the name that a peer has sent, and ignores all other messages.
-    pub(crate) fn on_message(&mut self, node: &Node, peer: PeerId, message: &Message) {
-        if let Message::Preferences(new) = message {
+    pub(crate) fn on_message(&mut self, node: &Node, peer: PeerId, message: &PeerMessage) {
+        if let PeerMessage::Preferences(new) = message {
             self.change(node, peer, |owner| owner.preferences = new.clone());
-        } else if let Message::BoardName(name) = message {
+        } else if let PeerMessage::BoardName(name) = message {
             self.change(node, peer, |owner| owner.board_name = parse_board_name(name).ok());
         }
     }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use hypernode_core::contract::event::{Request, WriteOrder};
+use hypernode_core::contract::event::{Request, WriteRequest};
 use hypernode_core::node::Node;
 use hypernode_core::report::health::Health;
 use hypernode_core::types::checkpoint::REGISTRY_MAX;
@@ -12,8 +12,8 @@ use hypernode_core::types::point::SealRef;
 use hypernode_notices::count::PollCount;
 use hypernode_notices::history::{Draft, History, Readers, lacks_records};
 use hypernode_notices::notice::Notice;
-use hypernode_notices::orders::ReaderView;
 use hypernode_notices::refusal::Refusal;
+use hypernode_notices::requests::ReaderView;
 use hypernode_notices::standing::{OPEN_POLLS_MAX, Postings};
 use hypernode_rewards::plan::is_reader;
 
@@ -140,10 +140,10 @@ pub(crate) fn read_view(
 }
 
 /// The same records as orders for the core.
-pub(crate) fn to_orders(records: Vec<Draft>) -> Vec<WriteOrder> {
+pub(crate) fn to_orders(records: Vec<Draft>) -> Vec<WriteRequest> {
     records
         .into_iter()
-        .map(|Draft { topic, content }| WriteOrder { topic, content, number: None, key: None })
+        .map(|Draft { topic, content }| WriteRequest { topic, content, number: None, key: None })
         .collect()
 }
 

@@ -17,8 +17,8 @@ use hypernode_rewards::plan::{ExpectedPayout, NextPayoutDocument, is_reader};
 use hypernode_rewards::tracker::{HolderView, PayoutTracker};
 
 use super::ApiState;
+use crate::api_types::wallet::{read_wallet_text, wallet_text};
 use crate::disk::payout_file;
-use crate::documents::wallet::{read_wallet_text, wallet_text};
 use crate::engine::Engine;
 use crate::health;
 

@@ -23,7 +23,7 @@ const SHARED_LONG_BODIES: usize = 2;
 
 /// Who asks for a long-lived connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Claimant {
+pub(crate) enum ClientClass {
     /// A client on the port.
     Guest,
     /// A client on the socket.
@@ -33,7 +33,7 @@ pub(crate) enum Claimant {
 }
 
 /// The pools of the API.
-pub(crate) struct Places {
+pub(crate) struct ConnectionPools {
     /// Each long-lived connection holds a clone, so the reference count gives their number.
     long_lived: Rc<()>,
     long_bodies: Semaphore,
@@ -49,19 +49,19 @@ pub(crate) struct LongBodyPermit<'a> {
     _readers_turn: Option<SemaphoreGuard<'a>>,
 }
 
-impl Claimant {
+impl ClientClass {
     fn connections_max(self) -> usize {
         match self {
-            Claimant::Guest => SHARED_PLACES,
-            Claimant::LocalProgram => SHARED_PLACES + RESERVED_PLACES,
-            Claimant::Service => LONG_LIVED_CONNECTIONS_MAX,
+            ClientClass::Guest => SHARED_PLACES,
+            ClientClass::LocalProgram => SHARED_PLACES + RESERVED_PLACES,
+            ClientClass::Service => LONG_LIVED_CONNECTIONS_MAX,
         }
     }
 }
 
-impl Places {
-    pub(crate) fn new() -> Places {
-        Places {
+impl ConnectionPools {
+    pub(crate) fn new() -> ConnectionPools {
+        ConnectionPools {
             long_lived: Rc::new(()),
             long_bodies: Semaphore::new(SHARED_LONG_BODIES),
             spare_long_body: Semaphore::new(1),
@@ -73,7 +73,7 @@ impl Places {
     pub(crate) fn mark_long_lived(
         &self,
         connection: &Connection,
-        claimant: Claimant,
+        claimant: ClientClass,
     ) -> Result<(), ApiError> {
         let count = self.long_lived_count();
         if connection.long_lived_permit.get().is_some() || count < claimant.connections_max() {
@@ -108,32 +108,35 @@ mod tests {
 
     use super::*;
 
-    fn take_all(places: &Places, claimant: Claimant) -> Vec<Connection> {
+    fn take_all(places: &ConnectionPools, claimant: ClientClass) -> Vec<Connection> {
         let connections = std::iter::repeat_with(Connection::default);
         connections
             .take_while(|connection| places.mark_long_lived(connection, claimant).is_ok())
             .collect()
     }
 
-    fn take_all_bodies(places: &Places, access: Access) -> Vec<LongBodyPermit<'_>> {
+    fn take_all_bodies(places: &ConnectionPools, access: Access) -> Vec<LongBodyPermit<'_>> {
         std::iter::from_fn(|| smol::block_on(poll_once(places.wait_for_long_body(access))))
             .collect()
     }
 
     #[test]
     fn guests_leave_places_for_the_socket_and_both_leave_places_for_the_services() {
-        let places = Places::new();
-        let claimants = [Claimant::Guest, Claimant::LocalProgram, Claimant::Service];
+        let places = ConnectionPools::new();
+        let claimants = [ClientClass::Guest, ClientClass::LocalProgram, ClientClass::Service];
 
         let taken = claimants.map(|claimant| take_all(&places, claimant));
 
         assert_eq!(taken.each_ref().map(Vec::len), [256, 4, 4]);
-        assert!(places.mark_long_lived(&taken[0][0], Claimant::Guest).is_ok(), "it has its place");
+        assert!(
+            places.mark_long_lived(&taken[0][0], ClientClass::Guest).is_ok(),
+            "it has its place"
+        );
     }
 
     #[test]
     fn stalled_readers_leave_a_long_body_for_the_page_and_both_leave_one_for_the_socket() {
-        let places = Places::new();
+        let places = ConnectionPools::new();
         let clients = [Access::Read, Access::Write, Access::Owner];
 
         let taken = clients.map(|access| take_all_bodies(&places, access));

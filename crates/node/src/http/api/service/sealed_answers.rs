@@ -3,7 +3,7 @@
 //! A record can only be read with its whole block, and one seal wakes many writers. So the first of
 //! them also reads the records of those that come after it.
 
-use hypernode_core::contract::tables::Reader;
+use hypernode_core::contract::tables::DbView;
 use hypernode_core::node::Node;
 use hypernode_core::search::record::RecordDocument;
 
@@ -20,7 +20,7 @@ impl SealedAnswers {
     /// Our sealed record with this number. `waiting` clients at most will ask for the next ones.
     pub(crate) fn take(
         &mut self,
-        db: &dyn Reader,
+        db: &dyn DbView,
         node: &Node,
         number: u64,
         waiting: usize,

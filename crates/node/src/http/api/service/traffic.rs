@@ -3,9 +3,9 @@
 use std::collections::VecDeque;
 
 use hypernode_core::contract::event::PeerId;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::PeerMessage;
 
-use crate::documents::{TrafficEvent, TrafficKind};
+use crate::api_types::{TrafficEvent, TrafficKind};
 use crate::host::clock::SystemClock;
 
 const TRAFFIC_EVENTS_MAX: usize = 256;
@@ -22,12 +22,14 @@ impl RecentTraffic {
         clock: &SystemClock,
         peer: PeerId,
         is_sent: bool,
-        message: &Message,
+        message: &PeerMessage,
     ) {
         let kind = match message {
-            Message::NewBlock { .. } => TrafficKind::Block,
-            Message::Proposal(_) | Message::Vote(_) | Message::Votes(_) => TrafficKind::Vote,
-            Message::Seals { .. } => TrafficKind::Seal,
+            PeerMessage::NewBlock { .. } => TrafficKind::Block,
+            PeerMessage::Proposal(_) | PeerMessage::Vote(_) | PeerMessage::Votes(_) => {
+                TrafficKind::Vote
+            }
+            PeerMessage::Seals { .. } => TrafficKind::Seal,
             _ => return,
         };
         let id = self.last_id() + 1;

@@ -223,7 +223,7 @@ pub(super) struct World {
     /// Whether the owner has let a waiting key vote without a new seal.
     pub is_confirmed: bool,
     pub has_kept_chain: bool,
-    pub way_back: [WayBack; 2],
+    pub recovery_state: [WayBack; 2],
     pub texts: TextFiles,
     pub last_good: [Option<TextFiles>; 2],
     pub requests: Requests,
@@ -345,7 +345,7 @@ impl World {
             is_waiting: false,
             is_confirmed: false,
             has_kept_chain: false,
-            way_back: [WayBack::Present; 2],
+            recovery_state: [WayBack::Present; 2],
             texts: WHOLE_TEXTS,
             last_good: [Some(WHOLE_TEXTS); 2],
             requests: Requests::default(),
@@ -373,7 +373,7 @@ impl World {
                 let World { disk, has_twin, kind, .. } = self;
                 self = World { disk, has_twin, ..World::stopped(kind) };
                 (self.sign_state, self.key_copy) = (SignFile::FolderMissing, None);
-                (self.database, self.way_back) = (OLD_DATABASE, [WayBack::Older; 2]);
+                (self.database, self.recovery_state) = (OLD_DATABASE, [WayBack::Older; 2]);
                 // The copied files have new inodes.
                 self.texts = [TextFile { text: Text::Older, date: Date::New }; 3];
                 self.last_good = [Some(OLD_TEXTS); 2];
@@ -395,13 +395,13 @@ impl World {
 
     /// Whether `way-back.json` says that the board is alone. The original outranks its copy.
     pub(super) fn believes_it_is_alone(&self) -> Option<bool> {
-        let read = self.way_back.into_iter().find(|it| *it != WayBack::Lost)?;
+        let read = self.recovery_state.into_iter().find(|it| *it != WayBack::Lost)?;
         Some(self.kind == Kind::Lone || self.kind == Kind::Friend && read == WayBack::Older)
     }
 
     fn harm(&mut self, file: File, harm: Harm) {
         let older = harm == Harm::Older;
-        let way_back = if older { WayBack::Older } else { WayBack::Lost };
+        let recovery_state = if older { WayBack::Older } else { WayBack::Lost };
         match file {
             File::Key => self.harm_key(harm),
             // The board does not look at the modes of other files, unless it lacks access itself.
@@ -415,8 +415,8 @@ impl World {
             File::SignState => self.harm_sign_state(harm),
             File::Database => self.harm_database(harm),
             File::Journal => self.harm_journal(harm),
-            File::WayBack => self.way_back[0] = way_back,
-            File::WayBackCopy => self.way_back[1] = way_back,
+            File::WayBack => self.recovery_state[0] = recovery_state,
+            File::WayBackCopy => self.recovery_state[1] = recovery_state,
         }
     }
 

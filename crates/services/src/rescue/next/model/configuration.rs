@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use hypernode_base::exit::Exit;
-use hypernode_base::failure::Failure;
+use hypernode_cli_support::error::CommandError;
+use hypernode_cli_support::exit::Exit;
 use hypernode_core::types::hash::Hash;
 use hypernode_node::settings::SettingKey;
 
@@ -101,7 +101,7 @@ fn read_configuration(world: &World) -> Texts {
     Texts { found: Ok(found), copies, changed }
 }
 
-fn read(index: usize, text: Text) -> Result<String, Failure> {
+fn read(index: usize, text: Text) -> Result<String, CommandError> {
     let [beginning, end, garbled] = LINES[index];
     match text {
         Text::Whole => Ok([beginning, end].concat()),
@@ -110,8 +110,8 @@ fn read(index: usize, text: Text) -> Result<String, Failure> {
         Text::Cut => Ok(beginning.to_owned()),
         Text::Empty => Ok(String::new()),
         Text::Garbled => Ok([beginning, garbled].concat()),
-        Text::Unusable => Err(Failure::new(Exit::Configuration, "file", "")),
-        Text::Missing => Err(Failure::new(Exit::Missing, "file_missing", "")),
+        Text::Unusable => Err(CommandError::new(Exit::Configuration, "file", "")),
+        Text::Missing => Err(CommandError::new(Exit::Missing, "file_missing", "")),
     }
 }
 

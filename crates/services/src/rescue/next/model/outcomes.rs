@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::card::{Disk, File, Harm, Kind, World};
 use super::configuration::Reviews;
 use super::{Mishap, visit};
-use crate::rescue::trouble::Way;
+use crate::rescue::trouble::RepairAction;
 
 const TABLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/system/repair-outcomes.txt");
 const HEAD: &str = "\
@@ -37,7 +37,7 @@ fn find_outcome(world: World, reviews: &mut Reviews) -> Outcome {
         let visit = visit(world, reviews);
         match visit.page {
             Some((_, Some(way))) => outcome.insert(serde_json::json!(way).as_str().unwrap().into()),
-            Some((trouble, None)) if !trouble.ways.contains(&Way::Download) => {
+            Some((trouble, None)) if !trouble.ways.contains(&RepairAction::Download) => {
                 outcome.insert("no_download".into())
             }
             _ => false,

@@ -1,7 +1,7 @@
 //! One process of `run --rescue` in the model: it installs a plan, gathers the facts from the card,
 //! and carries out what the shipped code decides.
 
-use hypernode_base::exit::Exit;
+use hypernode_cli_support::exit::Exit;
 use hypernode_node::disk::file_io::DiskState;
 use hypernode_node::disk::key_copy::KeyFileState;
 
@@ -17,7 +17,7 @@ use crate::rescue::facts::{
 };
 use crate::rescue::next::{Next, next_step};
 use crate::rescue::steps::{Step, steps_of_repair, steps_of_way};
-use crate::rescue::trouble::{Damage, Trouble, Way};
+use crate::rescue::trouble::{DamagedPart, Diagnosis, RepairAction};
 pub(super) use node::Health;
 use node::Stop;
 
@@ -28,12 +28,12 @@ const DECISIONS_MAX: usize = 5;
 
 pub(super) enum End {
     Restart,
-    Page(Trouble),
+    Page(Diagnosis),
     Runs(Health),
 }
 
 /// The disk has refused a write.
-pub(super) struct Refused;
+pub(super) struct WriteError;
 
 pub(super) struct Process {
     pub world: World,
@@ -79,7 +79,7 @@ impl Process {
                 Next::CheckDatabase => self.check_database(),
                 Next::Repair(repair, _) => match self.take_steps(&steps_of_repair(repair)) {
                     Ok(()) => return End::Restart,
-                    Err(Refused) => self.has_repair_failed = true,
+                    Err(WriteError) => self.has_repair_failed = true,
                 },
                 Next::Restart => return End::Restart,
                 Next::Ask(trouble) => {
@@ -98,17 +98,21 @@ impl Process {
     }
 
     /// The board at its next start after this button. `None` if this node has none.
-    pub(super) fn press(&mut self, way: Way, trouble: &Trouble) -> Option<World> {
+    pub(super) fn press(&mut self, way: RepairAction, trouble: &Diagnosis) -> Option<World> {
         let before = self.world;
-        self.world.excuses.may_sign_twice |= way == Way::SignAlone;
-        self.world.excuses.has_changed_settings |= way == Way::Keep;
-        self.world.excuses.has_kept_cut_file |= way == Way::Keep;
+        self.world.excuses.may_sign_twice |= way == RepairAction::SignAlone;
+        self.world.excuses.has_changed_settings |= way == RepairAction::Keep;
+        self.world.excuses.has_kept_cut_file |= way == RepairAction::Keep;
 
         // After a failure the page stays, until the owner or the board starts again.
         let _ = match way {
-            Way::Download | Way::NewNetwork | Way::NewKey => return None,
-            Way::Backup if trouble.part == Damage::Key => self.plan(Plan::Key(Key::Own)),
-            Way::Backup => self.plan(Plan::Network(Text::Whole)),
+            RepairAction::Download | RepairAction::NewNetwork | RepairAction::NewKey => {
+                return None;
+            }
+            RepairAction::Backup if trouble.part == DamagedPart::Key => {
+                self.plan(Plan::Key(Key::Own))
+            }
+            RepairAction::Backup => self.plan(Plan::Network(Text::Whole)),
             _ => self.take_steps(steps_of_way(way, trouble)),
         };
         Some(std::mem::replace(&mut self.world, before))
@@ -130,28 +134,30 @@ impl Process {
         World { plan: Some(Plan::SignAgain), ..self.restart_with(|_| ()) }
     }
 
-    pub(super) fn assert_page_is_true(&self, trouble: &Trouble) {
+    pub(super) fn assert_page_is_true(&self, trouble: &Diagnosis) {
         let world = &self.world;
         let is_proven = matches!(
             world.sign_state,
             SignFile::Intact { protection: Protection::Proven, vote } if vote == world.database.seal
         );
         let is_true = match trouble.damage() {
-            Damage::Disk => world.disk != Disk::Sound,
-            Damage::Configuration => world.texts[..NETWORK].iter().any(|it| !it.text.is_meant()),
-            Damage::NetworkFile => !world.texts[NETWORK].text.is_meant(),
-            Damage::Key => world.key != KeyText::Holds(Key::Own),
-            Damage::Database => !world.database.has_seals(),
-            Damage::Twin => sign_state(world).has_twin(),
-            Damage::SignState => !is_proven || world.database.vote > world.database.seal,
-            Damage::Unknown => false,
+            DamagedPart::Disk => world.disk != Disk::Sound,
+            DamagedPart::Configuration => {
+                world.texts[..NETWORK].iter().any(|it| !it.text.is_meant())
+            }
+            DamagedPart::NetworkFile => !world.texts[NETWORK].text.is_meant(),
+            DamagedPart::Key => world.key != KeyText::Holds(Key::Own),
+            DamagedPart::Database => !world.database.has_seals(),
+            DamagedPart::Twin => sign_state(world).has_twin(),
+            DamagedPart::SignState => !is_proven || world.database.vote > world.database.seal,
+            DamagedPart::Unknown => false,
         };
         assert!(is_true, "the page says {trouble:?}: {world:#?}");
 
         let has_network = world.texts[NETWORK].text.is_meant() || world.last_good().is_some();
         let (is_on_card, is_offered) = match trouble.damage() {
-            Damage::Disk => (world.has_own_key() && has_network, Way::Download),
-            Damage::Key => (world.has_own_key(), Way::LastGood),
+            DamagedPart::Disk => (world.has_own_key() && has_network, RepairAction::Download),
+            DamagedPart::Key => (world.has_own_key(), RepairAction::LastGood),
             _ => return,
         };
         assert_eq!(trouble.ways.contains(&is_offered), is_on_card, "{trouble:?}: {world:#?}");
@@ -161,10 +167,10 @@ impl Process {
     }
 
     /// Makes one write, after which the power may fail.
-    pub(super) fn write(&mut self, change: impl FnOnce(&mut World)) -> Result<(), Refused> {
+    pub(super) fn write(&mut self, change: impl FnOnce(&mut World)) -> Result<(), WriteError> {
         let before = self.world;
         if before.disk.is_full() || before.disk.is_read_only() {
-            return Err(Refused);
+            return Err(WriteError);
         }
         if before.disk != Disk::Forgetful {
             change(&mut self.world);
@@ -189,7 +195,7 @@ impl Process {
         }
     }
 
-    fn plan(&mut self, plan: Plan) -> Result<(), Refused> {
+    fn plan(&mut self, plan: Plan) -> Result<(), WriteError> {
         self.write(|it| it.plan = Some(plan))
     }
 
@@ -199,7 +205,7 @@ impl Process {
             Plan::SignAgain => {
                 self.take_steps(&[Step::BeginWait { is_chosen: true }, Step::MarkIncomplete])
             }
-            _ if self.world.disk == Disk::Locked => Err(Refused),
+            _ if self.world.disk == Disk::Locked => Err(WriteError),
             _ => self.write(|world| replace_files(world, plan)),
         };
         self.has_repair_failed = installed.is_err();
@@ -244,22 +250,22 @@ impl Process {
         self.check = Some(check);
     }
 
-    fn take_steps(&mut self, steps: &[Step]) -> Result<(), Refused> {
+    fn take_steps(&mut self, steps: &[Step]) -> Result<(), WriteError> {
         steps.iter().try_for_each(|step| self.take_step(*step))
     }
 
-    fn take_step(&mut self, step: Step) -> Result<(), Refused> {
+    fn take_step(&mut self, step: Step) -> Result<(), WriteError> {
         match step {
-            Step::CountRepair if !self.world.disk.keeps_mark() => return Err(Refused),
+            Step::CountRepair if !self.world.disk.keeps_mark() => return Err(WriteError),
             Step::CountRepair => self.mark(|it| it.repairs += 1),
             Step::SkipCheck => self.mark(|it| it.needs_check = false),
             Step::RestoreConfiguration => self.plan(Plan::RestoreConfiguration)?,
             Step::RevertConfiguration => self.plan(Plan::RevertConfiguration)?,
             Step::KeepConfiguration => self.plan(Plan::KeepConfiguration)?,
             Step::RestoreNetworkFile => {
-                self.plan(Plan::Network(self.world.last_good().ok_or(Refused)?[NETWORK].text))?;
+                self.plan(Plan::Network(self.world.last_good().ok_or(WriteError)?[NETWORK].text))?;
             }
-            Step::RestoreKey => self.plan(Plan::Key(self.find_key().ok_or(Refused)?))?,
+            Step::RestoreKey => self.plan(Plan::Key(self.find_key().ok_or(WriteError)?))?,
             Step::SalvageJournal => self.write(|it| it.database.lose_journal())?,
             Step::SetChainAside { is_automatic } => {
                 let is_rare = !matches!(self.world.kind, Kind::Holder | Kind::NeededHolder);
@@ -285,7 +291,7 @@ impl Process {
         Ok(())
     }
 
-    fn mark_incomplete(&mut self) -> Result<(), Refused> {
+    fn mark_incomplete(&mut self) -> Result<(), WriteError> {
         if self.world.sign_state == SignFile::Damaged {
             self.write(|it| it.sign_state = SignFile::Missing)?;
         }

@@ -6,7 +6,6 @@ use std::rc::Rc;
 use serde_json::json;
 
 use super::publishers::{Build, CHANNEL, Files, Publishers, Quality};
-use crate::update::dead_end::{DeadEnd, Remedy};
 use crate::update::ending;
 use crate::update::look::{Look, NodeReport};
 use crate::update::machine::Machine;
@@ -14,6 +13,7 @@ use crate::update::memory::Memory;
 use crate::update::next::{Facts, Next, Trust, next_step};
 use crate::update::publisher_set::{Move, PublisherSet};
 use crate::update::release::{Release, check_majority};
+use crate::update::stuck::{Remedy, StuckUpdateError};
 use crate::update::trial::{Step, Trial};
 
 const MINUTE_MS: u64 = 60_000;
@@ -217,7 +217,7 @@ impl Board {
             Next::Stop(why) => Ok(Ending::Told(why.remedy())),
             Next::Fetch => {
                 let refusal = verified.expect_err("only a refused offer is missing");
-                Ok(Ending::Told(DeadEnd::Refused(refusal).remedy()))
+                Ok(Ending::Told(StuckUpdateError::Refused(refusal).remedy()))
             }
         }
     }

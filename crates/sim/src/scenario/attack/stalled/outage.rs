@@ -22,18 +22,18 @@ struct Flooder {
 }
 
 impl Script for Flooder {
-    fn hides(&mut self, from: PeerId, message: &Message, context: &ScriptContext) -> bool {
+    fn hides(&mut self, from: PeerId, message: &PeerMessage, context: &ScriptContext) -> bool {
         self.server.hides(from, message, context)
     }
 
-    fn tamper(&mut self, effects: &mut Vec<Output>, context: &ScriptContext) {
+    fn tamper(&mut self, outputs: &mut Vec<Output>, context: &ScriptContext) {
         let newest = self.server.chain.borrow().last().map(SignedHeader::hash);
         if self.announced_tip != newest {
             self.announced_tip = newest;
             self.server.tip_announced_to.clear();
         }
-        self.server.tamper(effects, context);
-        drop_sends(effects, |message| matches!(message, Message::Bodies { .. }));
+        self.server.tamper(outputs, context);
+        drop_sends(outputs, |message| matches!(message, PeerMessage::Bodies { .. }));
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use hypernode_base::input::api::ApiClient;
+use hypernode_cli_support::input::api::ApiClient;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::hash::Hash;
 use hypernode_services::alerts::message::Envelope;

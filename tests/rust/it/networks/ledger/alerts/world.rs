@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use hypernode_base::input::api::ApiClient;
+use hypernode_cli_support::input::api::ApiClient;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::rng::Rng;
 use serde_json::{Value, json};

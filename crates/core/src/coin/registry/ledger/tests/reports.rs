@@ -110,7 +110,7 @@ fn preimages_are_reported_if_their_hashes_match_also_after_a_restart() {
     let [holder, reward] = [&output, &script].map(|it| hash_preimage(it).unwrap());
     let mut rows = Vec::new();
     for (number, sender, reward) in [(1, holder, reward), (2, owner(2), owner(3))] {
-        let mut row = order(sender, OrderKind::Register, (number, number));
+        let mut row = order(sender, RegistryRequestKind::Register, (number, number));
         row.order.as_mut().unwrap().data += &format!(",reward={reward},{script},{output}");
         rows.extend([pay(sender, 10_000), row]);
     }

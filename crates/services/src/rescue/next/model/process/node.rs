@@ -2,11 +2,11 @@
 //!
 //! The other members are off at first, which is when a founder could seal alone. Then they return.
 
-use hypernode_base::exit::Exit;
+use hypernode_cli_support::exit::Exit;
 use hypernode_core::types::sign::{ProtectionState, UnprovenReason};
 use hypernode_node::driver::lost_history::is_all_lost;
 
-use super::{Process, Refused};
+use super::{Process, WriteError};
 use crate::rescue::facts::{ConfigurationState, FailedStart};
 use crate::rescue::next::model::card::{
     Database, Disk, FLUSHED_SEAL, Journal, Key, KeyText, Kind, LAST_SEAL, NETWORK, OLD_SEAL, Pages,
@@ -31,8 +31,8 @@ pub(super) enum Stop {
     Failure(FailedStart),
 }
 
-impl From<Refused> for Stop {
-    fn from(_: Refused) -> Stop {
+impl From<WriteError> for Stop {
+    fn from(_: WriteError) -> Stop {
         Stop::Failure(FailedStart { exit: Exit::Storage, is_about_database: true })
     }
 }
@@ -61,20 +61,20 @@ impl Process {
         if self.world.kind != Kind::Lone {
             self.write(World::meet_others)?;
         }
-        self.write(|it| it.way_back = [WayBack::Present; 2])?;
+        self.write(|it| it.recovery_state = [WayBack::Present; 2])?;
         Ok(self.health())
     }
 
     fn open_database(&mut self) -> Result<(), Stop> {
         let Database { pages, journal, .. } = self.world.database;
         match pages {
-            _ if self.world.disk.is_read_only() => Err(Refused.into()),
+            _ if self.world.disk.is_read_only() => Err(WriteError.into()),
             Pages::Broken => {
                 Err(Stop::Failure(FailedStart { exit: Exit::Damaged, is_about_database: true }))
             }
             Pages::Crashing => Err(Stop::Crash),
-            Pages::Unreadable => Err(Refused.into()),
-            Pages::Whole if journal == Journal::NeededButUnreadable => Err(Refused.into()),
+            Pages::Unreadable => Err(WriteError.into()),
+            Pages::Whole if journal == Journal::NeededButUnreadable => Err(WriteError.into()),
             Pages::Whole => Ok(self.write(|it| it.database.journal = Journal::Spent)?),
             Pages::Empty | Pages::Missing => {
                 let new =
@@ -117,7 +117,7 @@ impl Process {
     /// The node has the lists of its database, and of both copies of `way-back.json`.
     fn assert_revoked_key_is_not_trusted(&self) {
         let has_list = |world: &World| {
-            world.database.seal >= FLUSHED_SEAL || world.way_back.contains(&WayBack::Present)
+            world.database.seal >= FLUSHED_SEAL || world.recovery_state.contains(&WayBack::Present)
         };
         assert!(has_list(&self.world) || !has_list(&self.at_start), "{:#?}", self.at_start);
     }
