@@ -19,7 +19,7 @@ const QUOTES: &str = "'''";
 fn bundle() -> io::Result<String> {
     let (head, tail) = TEMPLATE.split_once(PLACEHOLDER).expect("the template has the placeholder");
     let mut text = head.to_owned();
-    for name in list_modules()? {
+    for name in list_modules("")? {
         let source = fs::read_to_string(Path::new(PACKAGE).join(&name))?;
         if source.contains(QUOTES) {
             let problem = format!("{PACKAGE}/{name} contains {QUOTES}; use double quotes there");
@@ -32,17 +32,25 @@ fn bundle() -> io::Result<String> {
     Ok(text + tail.trim_start())
 }
 
-/// The sorted names of the package's files, without the hidden ones that editors leave.
-fn list_modules() -> io::Result<Vec<String>> {
-    let mut names = Vec::new();
-    for entry in fs::read_dir(PACKAGE)? {
-        let name = entry?.file_name().to_string_lossy().into_owned();
-        if name.ends_with(".py") && !name.starts_with('.') {
-            names.push(name);
+/// The sorted paths of the modules below a folder, without the hidden files that editors leave.
+///
+/// Paths are relative to the package. `folder` ends with a slash, or is empty for the package.
+fn list_modules(folder: &str) -> io::Result<Vec<String>> {
+    let mut paths = Vec::new();
+    for entry in fs::read_dir(Path::new(PACKAGE).join(folder))? {
+        let entry = entry?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if name.starts_with('.') {
+            continue;
+        }
+        if entry.file_type()?.is_dir() {
+            paths.extend(list_modules(&format!("{folder}{name}/"))?);
+        } else if name.ends_with(".py") {
+            paths.push(format!("{folder}{name}"));
         }
     }
-    names.sort();
-    Ok(names)
+    paths.sort();
+    Ok(paths)
 }
 
 fn main() -> io::Result<()> {

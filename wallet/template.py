@@ -28,10 +28,16 @@ class Importer(Loader):
     def find_spec(self, name, path, target=None):
         # type: (str, object, object) -> ModuleSpec | None
         package, _, module = name.partition(".")
-        file = (module or "__init__") + ".py"
-        if package != PACKAGE or file not in MODULES:
+        if package != PACKAGE:
             return None
-        return ModuleSpec(name, self, origin=file, is_package=not module)
+
+        stem = module.replace(".", "/")
+        init_file = stem + "/__init__.py" if stem else "__init__.py"
+        is_package = init_file in MODULES
+        file = init_file if is_package else stem + ".py"
+        if file not in MODULES:
+            return None
+        return ModuleSpec(name, self, origin=file, is_package=is_package)
 
     def exec_module(self, module):
         # type: (object) -> None

@@ -266,7 +266,7 @@ def test_reader_keeps_its_rows_after_a_crash_and_stops_on_a_wrong_login(new_coin
 
 def test_reader_decodes_raw_blocks_as_the_node_does(new_coin, monkeypatch):
     monkeypatch.syspath_prepend(REPOSITORY / "wallet")
-    from hypernode_wallet.blocks import decode_block
+    from hypernode_wallet.coin.blocks import decode_block
 
     def outputs(transactions):
         return [(output["value"], output["scriptPubKey"]["hex"]) for it in transactions for output in it["vout"]]

@@ -8,22 +8,22 @@ import sys
 from dataclasses import replace
 from typing import NoReturn
 
-from .change import change
-from .check import PLANNED_NETWORK, CheckFailure, check
-from .coins import connect
-from .common import Failure, Json, log, printable
-from .common_flags import read_access, read_fees
-from .flags import add_commands
-from .follow import follow
-from .holder_options import HolderOptions
-from .holdings import holdings
-from .leave import leave
-from .lock import lock
-from .network import Network
-from .payout_commands import PAYOUT_COMMANDS, run_payout_command, tell_node
-from .register import register
-from .relock import RelockOptions, relock
-from .rpc import Rpc
+from .base.common import Failure, Json, log, printable
+from .base.network import Network
+from .coin.coins import connect
+from .coin.rpc import Rpc
+from .commands.check import PLANNED_NETWORK, CheckFailure, check
+from .commands.common_flags import read_access, read_fees
+from .commands.flags import add_commands
+from .commands.payout_commands import PAYOUT_COMMANDS, run_payout_command, tell_node
+from .holder.change import change
+from .holder.holdings import holdings
+from .holder.leave import leave
+from .holder.lock import lock
+from .holder.options import HolderOptions
+from .holder.register import register
+from .holder.relock import RelockOptions, relock
+from .ledger.follow import follow
 
 DESCRIPTION = "Connects a hypernode network to a relative of Bitcoin, and pays its rewards there or on Bismuth."
 # EX_CONFIG of sysexits.h. It tells a service manager that a restart will not help.

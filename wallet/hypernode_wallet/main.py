@@ -6,7 +6,7 @@ from contextlib import ExitStack
 from io import TextIOWrapper
 from pathlib import Path
 
-from .lock_runs import AFTER_BLOCK_FLAG, FOLDER_FLAG, take_turn
+from .holder.lock_runs import AFTER_BLOCK_FLAG, FOLDER_FLAG, take_turn
 
 
 def main() -> None:

@@ -5,8 +5,8 @@ import json
 from dataclasses import replace
 from pathlib import Path
 
-from hypernode_wallet.network import Network
-from hypernode_wallet.rpc import RPC_METHOD_NOT_FOUND, Rpc
+from hypernode_wallet.base.network import Network
+from hypernode_wallet.coin.rpc import RPC_METHOD_NOT_FOUND, Rpc
 
 OLD_FORM = Network("coin", prefix=0x7F, collateral=25, start_height=1)
 NEW_FORM = replace(OLD_FORM, has_rules=True)

@@ -6,9 +6,9 @@ from http.client import BadStatusLine
 from pathlib import Path
 from unittest.mock import patch
 
-from hypernode_wallet.check import run_trial
-from hypernode_wallet.common import Failure
-from hypernode_wallet.rpc import Rpc
+from hypernode_wallet.base.common import Failure
+from hypernode_wallet.coin.rpc import Rpc
+from hypernode_wallet.commands.check import run_trial
 
 
 class Advice(unittest.TestCase):

@@ -10,9 +10,9 @@ from decimal import Decimal
 from pathlib import Path
 
 from Cryptodome.PublicKey import RSA
-from hypernode_wallet.bismuth_key import BismuthKey
-from hypernode_wallet.bismuth_ledger import BismuthLedger
-from hypernode_wallet.common import Failure
+from hypernode_wallet.base.common import Failure
+from hypernode_wallet.payers.bismuth_key import BismuthKey
+from hypernode_wallet.payers.bismuth_ledger import BismuthLedger
 from model.bismuth import SCHEMA, Bismuth
 from model.world import World
 from samples import NEW_FORM

@@ -2,8 +2,8 @@
 
 import unittest
 
-from hypernode_wallet.rpc import RPC_IN_WARMUP, RpcFailure, Unavailable
-from hypernode_wallet.wallet import broadcast
+from hypernode_wallet.coin.rpc import RPC_IN_WARMUP, RpcFailure, Unavailable
+from hypernode_wallet.coin.wallet import broadcast
 from samples import TXID, FakeNode, refusal
 
 TOO_HIGH = refusal(-25, "Fee exceeds maximum configured by user (e.g. -maxtxfee, maxfeerate)")

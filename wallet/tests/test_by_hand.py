@@ -6,13 +6,13 @@ from decimal import Decimal
 from io import StringIO
 from unittest.mock import patch
 
-from hypernode_wallet.books import books, read_books
-from hypernode_wallet.common import Failure
-from hypernode_wallet.fees import Fees
-from hypernode_wallet.history import Progress, Transfer
-from hypernode_wallet.pay import Order, pay
-from hypernode_wallet.payer import Sent
-from hypernode_wallet.payout import PayoutFile, Period
+from hypernode_wallet.base.common import Failure
+from hypernode_wallet.coin.fees import Fees
+from hypernode_wallet.payouts.history import Progress, Transfer
+from hypernode_wallet.payouts.payer import Sent
+from hypernode_wallet.payouts.payout import PayoutFile, Period
+from hypernode_wallet.treasury.books import books, read_books
+from hypernode_wallet.treasury.pay import Order, pay
 from model import events
 from model.bismuth import Bismuth
 from model.bitcoin import USUAL_RATE, Bitcoin
@@ -179,7 +179,7 @@ class PayOnBitcoin(WithFiles):
         def finish(_payer, account, _notes):
             return Sent(), replace(account, owed={}, gifts=[Transfer("theirs", file.period, {}, Progress.FINAL, False)])
 
-        with patch("hypernode_wallet.pay.send_owed", finish):
+        with patch("hypernode_wallet.treasury.pay.send_owed", finish):
             self.assertRaisesRegex(Failure, "paid already, in transaction theirs$", self.pay, file)
 
     def test_small_coins_that_are_not_needed_hold_nothing_up(self):
@@ -250,7 +250,7 @@ class BooksOnBitcoin(WithFiles):
         self.write(0, 1)
         self.pay_for_good(2, 3)
         self.assertEqual(self.read(), [(0, "owed", False), (2, "mined", True)])
-        with patch("hypernode_wallet.books.LATER_PAYMENTS_MAX", 4):
+        with patch("hypernode_wallet.treasury.books.LATER_PAYMENTS_MAX", 4):
             self.assertEqual(self.read(), [(0, "unknown", False), (2, "mined", True)])
 
     def test_wallet_is_not_asked_for_its_history_of_settled_payouts(self):

@@ -6,9 +6,9 @@ from dataclasses import replace
 from pathlib import Path
 from unittest.mock import patch
 
-from hypernode_wallet.coins import locate_node
-from hypernode_wallet.common import Failure
-from hypernode_wallet.rpc import Rpc
+from hypernode_wallet.base.common import Failure
+from hypernode_wallet.coin.coins import locate_node
+from hypernode_wallet.coin.rpc import Rpc
 from samples import NEW_FORM
 
 # A file, and the server and login that follow from it. Each cookie holds the name of its folder.
@@ -33,7 +33,7 @@ FORMS = [
 class Reading(unittest.TestCase):
     def setUp(self) -> None:
         self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.enterContext(patch("hypernode_wallet.coins.find_data_folder", return_value=self.folder))
+        self.enterContext(patch("hypernode_wallet.coin.coins.find_data_folder", return_value=self.folder))
         for chain in "", "regtest", "testnet4":
             (self.folder / chain).mkdir(exist_ok=True)
             (self.folder / chain / ".cookie").write_text(f"{chain or 'main'}:")

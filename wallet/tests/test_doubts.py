@@ -7,13 +7,13 @@ from decimal import Decimal
 from pathlib import Path
 from unittest.mock import patch
 
-from hypernode_wallet.common import Failure
-from hypernode_wallet.history import History, Progress, Transfer
-from hypernode_wallet.notes import Answer, Beginning, Notes, Question, Receipt
-from hypernode_wallet.owed import Bill, Doubt, assess, is_paid_again, paid_in_all
-from hypernode_wallet.payout import Period
-from hypernode_wallet.payout_store import open_store
-from hypernode_wallet.questions import Reply, add_question, answer, apply_answer, describe_question
+from hypernode_wallet.base.common import Failure
+from hypernode_wallet.payouts.history import History, Progress, Transfer
+from hypernode_wallet.payouts.notes import Answer, Beginning, Notes, Question, Receipt
+from hypernode_wallet.payouts.owed import Bill, Doubt, assess, is_paid_again, paid_in_all
+from hypernode_wallet.payouts.payout import Period
+from hypernode_wallet.payouts.questions import Reply, add_question, answer, apply_answer, describe_question
+from hypernode_wallet.payouts.store import open_store
 
 ID = "0123abcd"
 PARTS = {"a": Decimal(10), "b": Decimal(20), "c": Decimal(30), "d": Decimal(40)}

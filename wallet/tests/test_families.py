@@ -5,16 +5,16 @@ import unittest
 from dataclasses import replace
 from unittest.mock import Mock
 
-from hypernode_wallet.blocks import fetch_block
-from hypernode_wallet.check import Trials
-from hypernode_wallet.coins import SAMPLE_HASH, SAMPLE_P2PKH, SAMPLE_P2SH, SAMPLE_SEGWIT, require_same_coin
-from hypernode_wallet.collateral import find_collaterals, lock_collaterals
-from hypernode_wallet.common import Failure
-from hypernode_wallet.encoding import encode_address, encode_segwit_address
-from hypernode_wallet.registration import Node, encode_payload
-from hypernode_wallet.rpc import Unavailable
-from hypernode_wallet.sync import is_syncing
-from hypernode_wallet.wallet import has_address, outpoint_of, script_of
+from hypernode_wallet.base.common import Failure
+from hypernode_wallet.base.encoding import encode_address, encode_segwit_address
+from hypernode_wallet.base.registration import Node, encode_payload
+from hypernode_wallet.coin.blocks import fetch_block
+from hypernode_wallet.coin.coins import SAMPLE_HASH, SAMPLE_P2PKH, SAMPLE_P2SH, SAMPLE_SEGWIT, require_same_coin
+from hypernode_wallet.coin.collateral import find_collaterals, lock_collaterals
+from hypernode_wallet.coin.rpc import Unavailable
+from hypernode_wallet.coin.sync import is_syncing
+from hypernode_wallet.coin.wallet import has_address, outpoint_of, script_of
+from hypernode_wallet.commands.check import Trials
 from samples import NEW_FORM, NODE, SCRIPT, TXID, FakeNode, refusal, transaction
 
 COLLATERAL = {"txid": TXID, "vout": 0}

@@ -5,13 +5,13 @@ from dataclasses import replace
 from decimal import Decimal
 from unittest.mock import patch
 
-from hypernode_wallet.common import Failure
-from hypernode_wallet.history import Progress
-from hypernode_wallet.payer import LacksCoins, MustWait
-from hypernode_wallet.payout import Period
-from hypernode_wallet.payout_funding import explain_refusal
-from hypernode_wallet.payout_options import open_payer
-from hypernode_wallet.rpc import RpcFailure, Unavailable
+from hypernode_wallet.base.common import Failure
+from hypernode_wallet.coin.rpc import RpcFailure, Unavailable
+from hypernode_wallet.payers.payout_funding import explain_refusal
+from hypernode_wallet.payouts.history import Progress
+from hypernode_wallet.payouts.payer import LacksCoins, MustWait
+from hypernode_wallet.payouts.payout import Period
+from hypernode_wallet.treasury.payout_options import open_payer
 from model import events
 from model.bismuth import Bismuth
 from model.bitcoin import MINER, Bitcoin

@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
-from hypernode_wallet.common import Failure
-from hypernode_wallet.fees import Fees
-from hypernode_wallet.rpc import RpcFailure
+from hypernode_wallet.base.common import Failure
+from hypernode_wallet.coin.fees import Fees
+from hypernode_wallet.coin.rpc import RpcFailure
 from model.holder import FEE, FIRST, NETWORK, SECOND, STRANGER, VAULT, CoinNode, Computer, unpack_psbt
 
 
@@ -264,7 +264,7 @@ class Changing(HolderTest):
         self.assertEqual([coins for _, coins in self.pc.made[sent["transaction"]].outputs], [75, 0])
 
     def test_coins_that_the_chain_does_not_show_are_refused(self) -> None:
-        with patch("hypernode_wallet.change.pick_coins", return_value=({}, FEE)):
+        with patch("hypernode_wallet.holder.change.pick_coins", return_value=({}, FEE)):
             self.assert_refused("picked coins in MWEB", self.pc.change, weight=3)
 
     def test_leave_spends_only_its_collateral(self) -> None:
@@ -312,7 +312,7 @@ class Changing(HolderTest):
     def test_collateral_is_locked_again_if_a_leave_is_given_up_and_not_replaced(self) -> None:
         self.pc.leave()
         self.pc.evict()
-        with patch("hypernode_wallet.leave.locate_collaterals", side_effect=Failure("busy")):
+        with patch("hypernode_wallet.holder.leave.locate_collaterals", side_effect=Failure("busy")):
             self.assert_refused("busy", self.pc.leave, fees=Fees(may_raise=True))
         self.assert_locked(50, 25)
 

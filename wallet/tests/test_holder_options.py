@@ -4,9 +4,9 @@ import argparse
 import unittest
 from unittest.mock import patch
 
+from hypernode_wallet.base.common import Failure
 from hypernode_wallet.cli import parse_command_line, run_on_bitcoin
-from hypernode_wallet.common import Failure
-from hypernode_wallet.flags import add_commands
+from hypernode_wallet.commands.flags import add_commands
 from model.holder import FIRST, NETWORK, SECOND, STRANGER, CoinNode, Computer
 
 # These choose the coin's node, the network and the form of the output, before a command begins.
@@ -38,8 +38,8 @@ def observe(words):
 
         questions = []
         pc.type_answers("")
-        for module in "lock", "holder_options":
-            pc.enter_context(patch(f"hypernode_wallet.{module}.ask", answer))
+        for module in "lock", "options":
+            pc.enter_context(patch(f"hypernode_wallet.holder.{module}.ask", answer))
         real = CoinNode.fundrawtransaction
         funding = pc.enter_context(patch.object(CoinNode, "fundrawtransaction", autospec=True, side_effect=real))
 

@@ -4,9 +4,9 @@ import unittest
 from decimal import Decimal
 from unittest.mock import patch
 
-from hypernode_wallet.common import Failure
-from hypernode_wallet.fees import Fees, estimate_rate, raise_fee
-from hypernode_wallet.rpc import RpcFailure, Unavailable
+from hypernode_wallet.base.common import Failure
+from hypernode_wallet.coin.fees import Fees, estimate_rate, raise_fee
+from hypernode_wallet.coin.rpc import RpcFailure, Unavailable
 from model import events
 from model.bitcoin import USUAL_RATE, Bitcoin
 from model.bitcoin_node import Node
@@ -32,7 +32,7 @@ class Repeating(unittest.TestCase):
     def test_waiting_transaction_gets_a_child_from_its_change_and_never_from_a_collateral(self):
         for command, options, txid, coins in self.each_command():
             self.assertRaisesRegex(Failure, f"{txid} .*{FIRST} already, and waits .*--raise-fee", command, **options)
-            with patch("hypernode_wallet.attempts.raise_fee", return_value="child") as send_child:
+            with patch("hypernode_wallet.holder.attempts.raise_fee", return_value="child") as send_child:
                 result = command(fees=RAISE, **options)
             self.assertEqual((result["transaction"], result["raised_by"]), (txid, "child"))
 
@@ -76,7 +76,7 @@ class Repeating(unittest.TestCase):
         self.assertRaisesRegex(Failure, f"{first} ends the registration .* waits", self.pc.leave)
 
         # The freed coins come from the other wallet, and pay for the child.
-        with patch("hypernode_wallet.attempts.raise_fee") as send_child:
+        with patch("hypernode_wallet.holder.attempts.raise_fee") as send_child:
             self.pc.leave(fees=RAISE)
         self.assertIn((first, 0), send_child.call_args.args[3])
 

@@ -7,12 +7,12 @@ import unittest
 from dataclasses import replace
 from unittest.mock import patch
 
-from hypernode_wallet.blocks import decode_block, fetch_block
-from hypernode_wallet.common import Failure
-from hypernode_wallet.follow import follow, try_following
-from hypernode_wallet.ledger import Ledger
-from hypernode_wallet.registration import Node, encode_payload
-from hypernode_wallet.rpc import Unavailable
+from hypernode_wallet.base.common import Failure
+from hypernode_wallet.base.registration import Node, encode_payload
+from hypernode_wallet.coin.blocks import decode_block, fetch_block
+from hypernode_wallet.coin.rpc import Unavailable
+from hypernode_wallet.ledger.follow import follow, try_following
+from hypernode_wallet.ledger.ledger import Ledger
 from samples import (
     ADDRESS,
     NEW_FORM,
@@ -106,7 +106,7 @@ class Following(unittest.TestCase):
     def follow(self, seconds, network=NEW_FORM):
         """Returns what the command has said, if it still runs after so many seconds."""
         sleep = patch("time.sleep", side_effect=[None] * seconds + [KeyboardInterrupt])
-        with sleep, patch("hypernode_wallet.follow.log") as log, self.assertRaises(KeyboardInterrupt):
+        with sleep, patch("hypernode_wallet.ledger.follow.log") as log, self.assertRaises(KeyboardInterrupt):
             follow(network, self.node, ":memory:", once=False)
         return [call.args[0] for call in log.call_args_list]
 

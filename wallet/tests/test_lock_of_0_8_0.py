@@ -4,8 +4,8 @@ import shutil
 import unittest
 from pathlib import Path
 
-from hypernode_wallet.lock import Lock
-from hypernode_wallet.lock_jobs import JOBS_FILE, read_jobs
+from hypernode_wallet.holder.lock import Lock
+from hypernode_wallet.holder.lock_jobs import JOBS_FILE, read_jobs
 from model.holder import Computer
 from model.released import load_newest
 

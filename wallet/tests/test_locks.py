@@ -8,11 +8,11 @@ from decimal import Decimal
 from itertools import product
 from unittest.mock import patch
 
-from hypernode_wallet.check import Trials
-from hypernode_wallet.coin_conf import Conf
-from hypernode_wallet.common import Failure
-from hypernode_wallet.lock import Lock, lock
-from hypernode_wallet.lock_runs import take_turn
+from hypernode_wallet.base.common import Failure
+from hypernode_wallet.coin.conf import Conf
+from hypernode_wallet.commands.check import Trials
+from hypernode_wallet.holder.lock import Lock, lock
+from hypernode_wallet.holder.lock_runs import take_turn
 from hypernode_wallet.main import main
 from model.holder import FIRST, NETWORK, SECOND, CoinNode, Computer
 
@@ -120,7 +120,7 @@ class BeforeSending(LockTest):
         self.assertIn("For a script: add --lock-at-start", self.pc.said.getvalue())
 
     def test_command_that_does_not_work_is_not_written(self) -> None:
-        with patch("hypernode_wallet.start_lock.run_as_node", return_value="python3: not found"):
+        with patch("hypernode_wallet.holder.start_lock.run_as_node", return_value="python3: not found"):
             self.assert_nothing_sent("add --temporary-lock", lock_at_start=True)
         self.assertIn("python3: not found", self.pc.said.getvalue())
         self.assertFalse(self.pc.conf.exists())

@@ -9,15 +9,15 @@ from io import StringIO
 from pathlib import Path
 from unittest.mock import patch
 
+from hypernode_wallet.base.common import Failure
+from hypernode_wallet.base.network import Network
 from hypernode_wallet.cli import parse_command_line
-from hypernode_wallet.coins import locate_node, require_same_coin
-from hypernode_wallet.common import Failure
-from hypernode_wallet.fees import Fees
-from hypernode_wallet.network import Network
-from hypernode_wallet.payout_commands import read_autopay, read_set_up
-from hypernode_wallet.plan import Basis, Change, Plan, Price
-from hypernode_wallet.timer_options_file import list_autopay_words
-from hypernode_wallet.timer_setup import PAYOUTS_DIRECTORY, adapt_to_service
+from hypernode_wallet.coin.coins import locate_node, require_same_coin
+from hypernode_wallet.coin.fees import Fees
+from hypernode_wallet.commands.payout_commands import read_autopay, read_set_up
+from hypernode_wallet.payouts.plan import Basis, Change, Plan, Price
+from hypernode_wallet.timer.options_file import list_autopay_words
+from hypernode_wallet.timer.setup import PAYOUTS_DIRECTORY, adapt_to_service
 from samples import NEW_FORM, FakeNode
 
 SAMPLE = Path(__file__).parents[2] / "tests/system/join_line"
@@ -50,7 +50,7 @@ class JoinLine(unittest.TestCase):
 class Defaults(unittest.TestCase):
     def setUp(self):
         self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.enterContext(patch("hypernode_wallet.coins.find_data_folder", return_value=self.folder))
+        self.enterContext(patch("hypernode_wallet.coin.coins.find_data_folder", return_value=self.folder))
 
     def test_coin_is_never_guessed(self):
         self.assertRaisesRegex(Failure, "--rpc", locate_node, NEW_FORM, None, None)
@@ -69,7 +69,7 @@ class Defaults(unittest.TestCase):
 class TimerFlags(unittest.TestCase):
     def read_timer(self, flags):
         given = parse_command_line(["timer", "--network", LINE, "--ledger", "ledger.db", *flags.split()])
-        self.enterContext(patch("hypernode_wallet.payout_commands.read_words", return_value=None))
+        self.enterContext(patch("hypernode_wallet.commands.payout_commands.read_words", return_value=None))
         return adapt_to_service(read_set_up(given).timer)
 
     def test_service_gets_the_options_that_were_tried(self):

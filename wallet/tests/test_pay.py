@@ -7,15 +7,15 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
-from hypernode_wallet.common import Failure, Json
-from hypernode_wallet.notes import Answer, Beginning, Notes
-from hypernode_wallet.payout import Mark, Part, Payment, Period, read_payout, split_payout
-from hypernode_wallet.payout_funding import choose_coins, fund_part
-from hypernode_wallet.payout_history import PayoutHistory
-from hypernode_wallet.payout_store import StoreChoice, notes_path_of, open_chosen_store, open_store, timer_store_path
-from hypernode_wallet.rpc import Rpc
-from hypernode_wallet.sync import require_in_sync
-from hypernode_wallet.wallet_reader import WalletReader
+from hypernode_wallet.base.common import Failure, Json
+from hypernode_wallet.coin.rpc import Rpc
+from hypernode_wallet.coin.sync import require_in_sync
+from hypernode_wallet.payers.payout_funding import choose_coins, fund_part
+from hypernode_wallet.payers.payout_history import PayoutHistory
+from hypernode_wallet.payers.wallet_reader import WalletReader
+from hypernode_wallet.payouts.notes import Answer, Beginning, Notes
+from hypernode_wallet.payouts.payout import Mark, Part, Payment, Period, read_payout, split_payout
+from hypernode_wallet.payouts.store import StoreChoice, notes_path_of, open_chosen_store, open_store, timer_store_path
 
 PERIOD = Period("0123abcd", 10, 19)
 MARK = Mark(PERIOD, bytes(8), 0, 2)
@@ -73,7 +73,7 @@ class Files(WithFile):
             self.assertRaisesRegex(Failure, "line", read_payout, self.path)
 
     def test_store_stays_locked_after_a_write_and_keeps_it(self) -> None:
-        with open_store(self.path, create=True) as store, patch("hypernode_wallet.payout_store.STORE_WAIT_SECONDS", 0):
+        with open_store(self.path, create=True) as store, patch("hypernode_wallet.payouts.store.STORE_WAIT_SECONDS", 0):
             store.add("payout", MARK, "00")
             with self.assertRaisesRegex(Failure, "another `pay`"):
                 self.enterContext(open_store(self.path, create=True))
@@ -96,7 +96,7 @@ class Files(WithFile):
                 pass
 
     def test_commands_find_the_timers_store_which_takes_in_the_users_own(self) -> None:
-        self.enterContext(patch("hypernode_wallet.payout_store.TIMER_DIRECTORY", self.path.parent))
+        self.enterContext(patch("hypernode_wallet.payouts.store.TIMER_DIRECTORY", self.path.parent))
         choice = StoreChoice(None, usual=self.path, may_write=True, must_be_shared=True)
         with open_chosen_store(choice) as store:
             store.add("by hand", MARK, "00")

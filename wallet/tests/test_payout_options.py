@@ -10,10 +10,10 @@ from dataclasses import dataclass, replace
 from decimal import Decimal
 from unittest.mock import patch
 
-from hypernode_wallet.flags import add_commands
-from hypernode_wallet.payout import Period
-from hypernode_wallet.payout_commands import PAYOUT_COMMANDS
-from hypernode_wallet.plan import Price
+from hypernode_wallet.commands.flags import add_commands
+from hypernode_wallet.commands.payout_commands import PAYOUT_COMMANDS
+from hypernode_wallet.payouts.payout import Period
+from hypernode_wallet.payouts.plan import Price
 from model import events
 from model.bismuth import Bismuth
 from model.bitcoin import Bitcoin
@@ -161,7 +161,7 @@ def run_in_new_world(command, prepare, family=Bitcoin):
     with World(family) as world:
         server = Server(world)
         for name in "save_wallet", "restore_wallet":
-            world.enter_context(patch(f"hypernode_wallet.payout_commands.{name}", describe_backup))
+            world.enter_context(patch(f"hypernode_wallet.commands.payout_commands.{name}", describe_backup))
         world.pass_rounds(4)
         world.write_file(Period(NETWORK_ID, 0, 3), Decimal(10))
         world.rate = None

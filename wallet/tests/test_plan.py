@@ -4,12 +4,12 @@ import unittest
 from dataclasses import replace
 from decimal import Decimal
 
-from hypernode_wallet.announced import Announced, describe_plan
-from hypernode_wallet.history import History, Progress, Transfer
-from hypernode_wallet.notes import Notes, Receipt
-from hypernode_wallet.payout import Period
-from hypernode_wallet.plan import Basis, Change, Plan, Price, choose_stretch, list_closed
-from hypernode_wallet.plan_text import describe_differences, describe_prices
+from hypernode_wallet.payouts.announced import Announced, describe_plan
+from hypernode_wallet.payouts.history import History, Progress, Transfer
+from hypernode_wallet.payouts.notes import Notes, Receipt
+from hypernode_wallet.payouts.payout import Period
+from hypernode_wallet.payouts.plan import Basis, Change, Plan, Price, choose_stretch, list_closed
+from hypernode_wallet.payouts.plan_text import describe_differences, describe_prices
 from samples import NEW_FORM
 
 ID = "0123abcd"

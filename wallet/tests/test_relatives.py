@@ -4,14 +4,14 @@ import unittest
 from dataclasses import replace
 from decimal import Decimal
 
-from hypernode_wallet.common import Failure
-from hypernode_wallet.fees import Fees, estimate_rate, raise_fee, try_raising_fee
-from hypernode_wallet.mempool import HELD_BACK_SECONDS_MAX
-from hypernode_wallet.pay import Order, pay
-from hypernode_wallet.payer import MustWait
-from hypernode_wallet.payout_funding import explain_refusal
-from hypernode_wallet.plan import Price
-from hypernode_wallet.rpc import RPC_METHOD_NOT_FOUND, RpcFailure
+from hypernode_wallet.base.common import Failure
+from hypernode_wallet.coin.fees import Fees, estimate_rate, raise_fee, try_raising_fee
+from hypernode_wallet.coin.mempool import HELD_BACK_SECONDS_MAX
+from hypernode_wallet.coin.rpc import RPC_METHOD_NOT_FOUND, RpcFailure
+from hypernode_wallet.payers.payout_funding import explain_refusal
+from hypernode_wallet.payouts.payer import MustWait
+from hypernode_wallet.payouts.plan import Price
+from hypernode_wallet.treasury.pay import Order, pay
 from model import events
 from model.bitcoin import Bitcoin
 from model.bitcoin_node import DOGECOIN_DUST, DOGECOIN_RELAY_RATE

@@ -16,20 +16,20 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
-from hypernode_wallet.announced import Announced
-from hypernode_wallet.block_rewards import BlockRewards
-from hypernode_wallet.chain_marks import ChainMarks
+from hypernode_wallet.base.common import Failure, Json
+from hypernode_wallet.base.network import Network
+from hypernode_wallet.base.registration import Node, encode_payload, output_script, reward_address_of
 from hypernode_wallet.cli import parse_command_line, run_command
-from hypernode_wallet.common import Failure, Json
-from hypernode_wallet.ledger import Ledger
-from hypernode_wallet.network import Network
-from hypernode_wallet.own_node import OwnNode
-from hypernode_wallet.payout import Mark
-from hypernode_wallet.payout_store import Fact, open_store
-from hypernode_wallet.plan import Plan, Price
-from hypernode_wallet.registration import Node, encode_payload, output_script, reward_address_of
-from hypernode_wallet.rpc import Unavailable
-from hypernode_wallet.timer_status import PATIENCE_SECONDS, note_failure, read_status
+from hypernode_wallet.coin.rpc import Unavailable
+from hypernode_wallet.ledger.ledger import Ledger
+from hypernode_wallet.payers.block_rewards import BlockRewards
+from hypernode_wallet.payers.chain_marks import ChainMarks
+from hypernode_wallet.payouts.announced import Announced
+from hypernode_wallet.payouts.own_node import OwnNode
+from hypernode_wallet.payouts.payout import Mark
+from hypernode_wallet.payouts.plan import Plan, Price
+from hypernode_wallet.payouts.store import Fact, open_store
+from hypernode_wallet.payouts.timer_status import PATIENCE_SECONDS, note_failure, read_status
 from model.released import load_newest
 from samples import FakeNode
 
@@ -46,7 +46,7 @@ def copy_recording(test: unittest.TestCase, name: str) -> Path:
     directory = Path(test.enterContext(tempfile.TemporaryDirectory()))
     shutil.copytree(RELEASED / name, directory, dirs_exist_ok=True)
     test.enterContext(patch.dict(os.environ, XDG_STATE_HOME=str(directory / "state")))
-    test.enterContext(patch("hypernode_wallet.payout_store.TIMER_DIRECTORY", directory / "no timer"))
+    test.enterContext(patch("hypernode_wallet.payouts.store.TIMER_DIRECTORY", directory / "no timer"))
     test.enterContext(patch("sys.stderr"))
     return directory
 
@@ -98,7 +98,7 @@ class WalletOf050(unittest.TestCase):
     def pay_again(self) -> Json:
         [file] = self.directory.glob("payout-*.csv")
         words = [file, "--ledger", self.directory / "ledger.db", "--send"]
-        with patch("hypernode_wallet.payout_options.connect", return_value=self.node):
+        with patch("hypernode_wallet.treasury.payout_options.connect", return_value=self.node):
             return run_tool("pay", self.directory / "network.toml", *words)
 
     def find_payout(self) -> Json:
@@ -210,7 +210,7 @@ class TimerOf060(unittest.TestCase):
         self.node = RecordedNode(chain)
         self.node.methods["listsinceblock"] = lambda *_: chain["history"]
         self.node.methods["gettransaction"] = {self.payout["txid"]: self.payout}.__getitem__
-        self.enterContext(patch("hypernode_wallet.payout_options.connect", return_value=self.node))
+        self.enterContext(patch("hypernode_wallet.treasury.payout_options.connect", return_value=self.node))
         self.enterContext(patch.object(OwnNode, "ask", self.answer_as_hypernode))
 
     def answer_as_hypernode(self, *words: str | Path) -> Json:
@@ -241,7 +241,7 @@ class TimerOf060(unittest.TestCase):
         return read_status(self.payouts)
 
     def test_paid_period_is_neither_paid_nor_announced_again(self) -> None:
-        with patch("hypernode_wallet.timer.log") as log:
+        with patch("hypernode_wallet.timer.timer.log") as log:
             self.assertRaisesRegex(Failure, "Insufficient funds", self.run_timer)
 
         log.assert_called_once_with("rounds 0 to 1: mined")
@@ -279,7 +279,7 @@ class TimerOf070(TimerOf060):
         shutil.copy(RELEASED / self.release / "timer" / name, self.directory / "signed.db.notes")
 
     def test_paid_period_is_neither_paid_nor_announced_again(self) -> None:
-        with patch("hypernode_wallet.timer.log") as log:
+        with patch("hypernode_wallet.timer.timer.log") as log:
             self.assertRaisesRegex(Failure, "Insufficient funds", self.run_timer)
 
         log.assert_not_called()
@@ -308,7 +308,7 @@ class TimerOf070(TimerOf060):
 
     def test_options_of_the_service_give_the_same_plan(self) -> None:
         words = shlex.split((self.directory / "hypernode-pay.env").read_text().removeprefix("OPTIONS="))
-        with patch("hypernode_wallet.payout_commands.autopay", return_value={}) as autopay:
+        with patch("hypernode_wallet.commands.payout_commands.autopay", return_value={}) as autopay:
             run_command(parse_command_line(["autopay", "--payouts", str(self.payouts), *words]))
 
         [options] = autopay.call_args.args
@@ -323,12 +323,12 @@ class TimerOf080(TimerOf070):
     notes_files = (*TimerOf070.notes_files, "notes-with-ticker", "notes-with-undone")
 
     def test_receipt_shows_that_a_reorganisation_has_replaced_the_block_of_the_payout(self) -> None:
-        with patch("hypernode_wallet.receipts.log") as log:
+        with patch("hypernode_wallet.payouts.receipts.log") as log:
             self.assertRaisesRegex(Failure, "Insufficient funds", self.run_timer)
         log.assert_not_called()
 
         self.node.methods["getblockheader"] = lambda _: {"hash": "another block", "time": 0}
-        with patch("hypernode_wallet.receipts.log") as log:
+        with patch("hypernode_wallet.payouts.receipts.log") as log:
             self.assertRaisesRegex(Failure, "Insufficient funds", self.run_timer)
         log.assert_called_once_with("rounds 0 to 1: a reorganisation has replaced the block with their payout")
 
@@ -354,8 +354,8 @@ class BismuthOf060(unittest.TestCase):
     def setUp(self) -> None:
         self.directory = copy_recording(self, f"{self.release}/bismuth")
         self.recorded = json.loads((self.directory / "sent.json").read_text())
-        self.node = self.enterContext(patch("hypernode_wallet.payout_options.BismuthNode")).return_value
-        self.wallet = self.enterContext(patch("hypernode_wallet.payout_options.BismuthKey")).read.return_value
+        self.node = self.enterContext(patch("hypernode_wallet.treasury.payout_options.BismuthNode")).return_value
+        self.wallet = self.enterContext(patch("hypernode_wallet.treasury.payout_options.BismuthKey")).read.return_value
         self.wallet.address = self.recorded["payer"]
         self.node.mempool.return_value = []
         # A mempool takes a transaction for two hours.

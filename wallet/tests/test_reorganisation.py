@@ -4,10 +4,10 @@ import json
 import unittest
 from dataclasses import replace
 
-from hypernode_wallet.books import read_books
-from hypernode_wallet.common import Failure
-from hypernode_wallet.notes import RECEIPTS_MAX, Notes, Receipt
-from hypernode_wallet.payout import Period
+from hypernode_wallet.base.common import Failure
+from hypernode_wallet.payouts.notes import RECEIPTS_MAX, Notes, Receipt
+from hypernode_wallet.payouts.payout import Period
+from hypernode_wallet.treasury.books import read_books
 from model import events
 from model.bismuth import Bismuth
 from model.bitcoin import Bitcoin

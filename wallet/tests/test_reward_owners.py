@@ -2,8 +2,8 @@
 
 import unittest
 
-from hypernode_wallet.reward_owners import RewardOwners
-from hypernode_wallet.rpc import RPC_INVALID_ADDRESS_OR_KEY, RPC_METHOD_NOT_FOUND, Rpc, RpcFailure
+from hypernode_wallet.coin.rpc import RPC_INVALID_ADDRESS_OR_KEY, RPC_METHOD_NOT_FOUND, Rpc, RpcFailure
+from hypernode_wallet.payers.reward_owners import RewardOwners
 
 OURS, OURS_LONG, THEIRS, NO_KEY = "02" + "11" * 32, "04" + "11" * 64, "03" + "22" * 32, "ff" * 33
 TO_ADDRESS = "76a914" + "11" * 20 + "88ac"

@@ -5,14 +5,14 @@ import unittest
 from pathlib import Path
 from unittest.mock import patch
 
+from hypernode_wallet.base.common import Failure
+from hypernode_wallet.base.encoding import encode_address, encode_base58
+from hypernode_wallet.base.network import Network
 from hypernode_wallet.cli import parse_command_line
-from hypernode_wallet.coins import SAMPLE_HASH, SAMPLE_P2PKH, SAMPLE_P2SH, NodeAccess
-from hypernode_wallet.common import Failure
-from hypernode_wallet.encoding import encode_address, encode_base58
-from hypernode_wallet.ledger import Ledger
-from hypernode_wallet.network import Network
-from hypernode_wallet.payout_commands import fill_in_from_server
-from hypernode_wallet.server import FOLLOW_LEDGER, find_node
+from hypernode_wallet.coin.coins import SAMPLE_HASH, SAMPLE_P2PKH, SAMPLE_P2SH, NodeAccess
+from hypernode_wallet.commands.payout_commands import fill_in_from_server
+from hypernode_wallet.commands.server import FOLLOW_LEDGER, find_node
+from hypernode_wallet.ledger.ledger import Ledger
 from samples import FakeNode
 
 NETWORK_FILE = Path(__file__).parents[2] / "tests/system/join_line/network.toml"
@@ -21,7 +21,7 @@ NETWORK_FILE = Path(__file__).parents[2] / "tests/system/join_line/network.toml"
 class Defaults(unittest.TestCase):
     def setUp(self):
         self.file = Path(self.enterContext(tempfile.TemporaryDirectory()), "follow.env")
-        self.enterContext(patch("hypernode_wallet.server.FOLLOW_OPTIONS_FILE", self.file))
+        self.enterContext(patch("hypernode_wallet.commands.server.FOLLOW_OPTIONS_FILE", self.file))
         self.file.write_text('# A comment\nOPTIONS=--network hnet1q --rpc 127.0.0.1:7 --cookie "/my coin/.cookie"\n')
 
     def filled(self, *words):
@@ -55,7 +55,7 @@ def write_address(first_byte):
 class FindNode(unittest.TestCase):
     def setUp(self):
         self.node = FakeNode()
-        self.enterContext(patch("hypernode_wallet.server.connect", return_value=self.node))
+        self.enterContext(patch("hypernode_wallet.commands.server.connect", return_value=self.node))
         self.addresses = {SAMPLE_P2PKH: write_address(48), SAMPLE_P2SH: write_address(50)}
         self.node.methods["decodescript"] = lambda script: {"address": self.addresses.get(script)}
 
@@ -75,7 +75,7 @@ class FindNode(unittest.TestCase):
 
     def test_ledger_of_another_network_is_refused(self):
         path = Path(self.enterContext(tempfile.TemporaryDirectory()), "ledger.db")
-        self.enterContext(patch("hypernode_wallet.server.FOLLOW_LEDGER", path))
+        self.enterContext(patch("hypernode_wallet.commands.server.FOLLOW_LEDGER", path))
         find_node("litecoin", str(NETWORK_FILE), NodeAccess())
 
         network = Network.read(str(NETWORK_FILE))

@@ -6,16 +6,16 @@ from decimal import Decimal
 from io import StringIO
 from unittest.mock import patch
 
-from hypernode_wallet.announced import NO_PLAN, Announced
-from hypernode_wallet.common import Failure
-from hypernode_wallet.notes import Notes
-from hypernode_wallet.own_node import LedgerBehind, Refusal
-from hypernode_wallet.payout import Period
-from hypernode_wallet.payout_store import open_store
-from hypernode_wallet.plan import Change, Plan, Price
-from hypernode_wallet.rpc import Unavailable
-from hypernode_wallet.timer_files import TimerFiles
-from hypernode_wallet.timer_setup import end_own_plan, warn_of_open_payouts
+from hypernode_wallet.base.common import Failure
+from hypernode_wallet.coin.rpc import Unavailable
+from hypernode_wallet.payouts.announced import NO_PLAN, Announced
+from hypernode_wallet.payouts.notes import Notes
+from hypernode_wallet.payouts.own_node import LedgerBehind, Refusal
+from hypernode_wallet.payouts.payout import Period
+from hypernode_wallet.payouts.plan import Change, Plan, Price
+from hypernode_wallet.payouts.store import open_store
+from hypernode_wallet.payouts.timer_files import TimerFiles
+from hypernode_wallet.timer.setup import end_own_plan, warn_of_open_payouts
 from model.bismuth import Bismuth
 from model.bitcoin import Bitcoin
 from model.judge import pay_all

@@ -9,12 +9,12 @@ from io import StringIO
 from pathlib import Path
 from unittest.mock import patch
 
-from hypernode_wallet import timer_service
-from hypernode_wallet.announced import Announced
-from hypernode_wallet.common import Failure
-from hypernode_wallet.payout_options import open_payer
-from hypernode_wallet.plan import Basis, Change, Plan, Price
-from hypernode_wallet.timer_trial import Trial
+from hypernode_wallet.base import timer_service
+from hypernode_wallet.base.common import Failure
+from hypernode_wallet.payouts.announced import Announced
+from hypernode_wallet.payouts.plan import Basis, Change, Plan, Price
+from hypernode_wallet.timer.trial import Trial
+from hypernode_wallet.treasury.payout_options import open_payer
 from model import events
 from model.bismuth import Bismuth
 from model.bitcoin import Bitcoin

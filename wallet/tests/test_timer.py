@@ -10,15 +10,15 @@ from decimal import Decimal
 from pathlib import Path
 from unittest.mock import patch
 
-from hypernode_wallet.announced import Announced
-from hypernode_wallet.autopay import autopay
-from hypernode_wallet.common import Failure
-from hypernode_wallet.fees import Fees
-from hypernode_wallet.payer import LacksCoins, make_bill
-from hypernode_wallet.payout import Period
-from hypernode_wallet.payout_options import TimerOptions
-from hypernode_wallet.plan import Basis, Change, Price
-from hypernode_wallet.reserve import count_covered_periods
+from hypernode_wallet.base.common import Failure
+from hypernode_wallet.coin.fees import Fees
+from hypernode_wallet.payouts.announced import Announced
+from hypernode_wallet.payouts.payer import LacksCoins, make_bill
+from hypernode_wallet.payouts.payout import Period
+from hypernode_wallet.payouts.plan import Basis, Change, Price
+from hypernode_wallet.timer.autopay import autopay
+from hypernode_wallet.timer.reserve import count_covered_periods
+from hypernode_wallet.treasury.payout_options import TimerOptions
 from model import events
 from model.bismuth import Bismuth
 from model.bitcoin import Bitcoin
@@ -224,7 +224,7 @@ class OnBitcoin(unittest.TestCase):
 
     def test_payee_that_cannot_be_paid_is_named(self):
         self.world.pass_rounds(4)
-        with patch("hypernode_wallet.reckoner.make_bill", lambda *facts: (make_bill(*facts)[0], list("abcd"))):
+        with patch("hypernode_wallet.timer.reckoner.make_bill", lambda *facts: (make_bill(*facts)[0], list("abcd"))):
             self.assertIn("leave out a, b, c, which cannot be paid", self.world.run_timer()["warning"])
 
     def test_payment_to_a_member_from_before_the_period_and_the_last_payout_is_no_doubt(self):

@@ -7,11 +7,11 @@ from dataclasses import replace
 from decimal import Decimal
 from unittest.mock import patch
 
-from hypernode_wallet.announced import Announced
-from hypernode_wallet.common import Failure
-from hypernode_wallet.own_node import OwnNode
-from hypernode_wallet.plan import Basis, Change, Plan, Price
-from hypernode_wallet.rpc import Unavailable
+from hypernode_wallet.base.common import Failure
+from hypernode_wallet.coin.rpc import Unavailable
+from hypernode_wallet.payouts.announced import Announced
+from hypernode_wallet.payouts.own_node import OwnNode
+from hypernode_wallet.payouts.plan import Basis, Change, Plan, Price
 from model.bitcoin import Bitcoin
 from model.installed import Server
 from model.world import World
@@ -210,11 +210,11 @@ class Privacy(WithServer):
         self.assertEqual(self.status.stat().st_mode & 0o027, 0)
 
     def test_node_may_read_the_status_through_its_group(self):
-        with patch("hypernode_wallet.timer_status.NODE_GROUP", os.getgid()):
+        with patch("hypernode_wallet.payouts.timer_status.NODE_GROUP", os.getgid()):
             self.world.run_timer()
         self.assertEqual(self.status.stat().st_mode & 0o777, 0o640)
 
-        with patch("hypernode_wallet.timer_status.NODE_GROUP", "no such group"):
+        with patch("hypernode_wallet.payouts.timer_status.NODE_GROUP", "no such group"):
             self.world.run_timer()
         self.assertEqual(self.status.stat().st_mode & 0o777, 0o600)
 

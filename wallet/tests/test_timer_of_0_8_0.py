@@ -8,12 +8,12 @@ from decimal import Decimal
 from pathlib import Path
 from unittest.mock import patch
 
-from hypernode_wallet.payout_commands import read_autopay
-from hypernode_wallet.payout_flags import parse_service_words
-from hypernode_wallet.plan import Basis, Change, Plan, Price
-from hypernode_wallet.rpc import Unavailable
-from hypernode_wallet.timer_options_file import list_autopay_words
-from hypernode_wallet.timer_status import PATIENCE_SECONDS, is_timers, note_failure
+from hypernode_wallet.coin.rpc import Unavailable
+from hypernode_wallet.commands.payout_commands import read_autopay
+from hypernode_wallet.commands.payout_flags import parse_service_words
+from hypernode_wallet.payouts.plan import Basis, Change, Plan, Price
+from hypernode_wallet.payouts.timer_status import PATIENCE_SECONDS, is_timers, note_failure
+from hypernode_wallet.timer.options_file import list_autopay_words
 from model.bitcoin import Bitcoin
 from model.installed import Server
 from model.released import load_newest

@@ -6,14 +6,14 @@ from decimal import Decimal
 from itertools import pairwise
 from unittest.mock import patch
 
-from hypernode_wallet.bitcoin_payer import BitcoinPayer
-from hypernode_wallet.common import Failure
-from hypernode_wallet.fees import Fees
-from hypernode_wallet.merging import Purse
-from hypernode_wallet.payout_store import open_store
-from hypernode_wallet.plan import Basis, Change, Price
-from hypernode_wallet.registration import reward_address_of
-from hypernode_wallet.rpc import RpcFailure
+from hypernode_wallet.base.common import Failure
+from hypernode_wallet.base.registration import reward_address_of
+from hypernode_wallet.coin.fees import Fees
+from hypernode_wallet.coin.rpc import RpcFailure
+from hypernode_wallet.payers.bitcoin_payer import BitcoinPayer
+from hypernode_wallet.payers.merging import Purse
+from hypernode_wallet.payouts.plan import Basis, Change, Price
+from hypernode_wallet.payouts.store import open_store
 from model import events
 from model.bitcoin import USUAL_RATE, Bitcoin
 from model.bitcoin_node import Node
@@ -142,14 +142,14 @@ class Merges(WithWallet):
             self.assertIn("set a higher maxtxfee", str(self.world.run_timer()))
 
     def test_one_run_sends_only_so_many_merges(self):
-        with patch("hypernode_wallet.bitcoin_upkeep.MERGES_PER_RUN_MAX", 2):
+        with patch("hypernode_wallet.payers.bitcoin_upkeep.MERGES_PER_RUN_MAX", 2):
             self.world.run_timer()
         self.assertEqual(len(self.coin.mempool), 2)
 
 
 class Purses(unittest.TestCase):
     def setUp(self):
-        self.enterContext(patch("hypernode_wallet.merging.INPUTS_MAX", 3))
+        self.enterContext(patch("hypernode_wallet.payers.merging.INPUTS_MAX", 3))
 
     def make(self, *amounts, reserved=()):
         """Each coin has its number for a name, and the fee for one is 1."""
@@ -336,7 +336,7 @@ class Backlog(WithWallet):
             self.assertIn(earlier.txid, [txid for txid, _ in later.inputs])
 
     def test_payout_that_has_left_no_change_must_be_final_before_the_next(self):
-        with patch("hypernode_wallet.timer.UNMINED_PAYOUTS_MAX", 1):
+        with patch("hypernode_wallet.timer.timer.UNMINED_PAYOUTS_MAX", 1):
             self.world.run_timer()
         self.assertEqual(self.list_sent_periods(), [0])
 
@@ -393,7 +393,7 @@ class ChangeAddress(WithWallet):
 class BlockRewards(WithWallet):
     def setUp(self):
         super().setUp()
-        self.enterContext(patch("hypernode_wallet.bitcoin_upkeep.INPUTS_MAX", 200))
+        self.enterContext(patch("hypernode_wallet.payers.bitcoin_upkeep.INPUTS_MAX", 200))
         self.coin.reward = Decimal(10)
         self.world.plan = replace(self.world.plan, price=Price(Decimal(90), Basis.BLOCK_SHARE))
 

@@ -12,10 +12,10 @@ from contextlib import closing, nullcontext
 from pathlib import Path
 from unittest.mock import patch
 
-from hypernode_wallet.common import Failure
-from hypernode_wallet.rpc import RPC_METHOD_NOT_FOUND, RPC_WALLET_ERROR, Rpc, RpcFailure, Unavailable
-from hypernode_wallet.wallet_backup import restore_wallet, save_wallet
-from hypernode_wallet.wallet_file import require_whole_wallet
+from hypernode_wallet.base.common import Failure
+from hypernode_wallet.coin.rpc import RPC_METHOD_NOT_FOUND, RPC_WALLET_ERROR, Rpc, RpcFailure, Unavailable
+from hypernode_wallet.treasury.wallet_backup import restore_wallet, save_wallet
+from hypernode_wallet.treasury.wallet_file import require_whole_wallet
 
 
 def make_wallet(key):
@@ -127,8 +127,8 @@ class WithNode(unittest.TestCase):
         self.folder.mkdir()
         self.backup.write_bytes(TREASURY)
         self.node = self.family(self.folder)
-        self.enterContext(patch("hypernode_wallet.wallet_backup.CoinProcess.find", return_value=self.node))
-        self.enterContext(patch("hypernode_wallet.single_wallet.SILENT_SECONDS_MAX", 0.1))
+        self.enterContext(patch("hypernode_wallet.treasury.wallet_backup.CoinProcess.find", return_value=self.node))
+        self.enterContext(patch("hypernode_wallet.treasury.single_wallet.SILENT_SECONDS_MAX", 0.1))
         self.enterContext(patch("sys.stderr"))
 
     def restore(self):

@@ -87,9 +87,9 @@ class ConfTrial(ExitStack):
 
     def compare(self, conf: bytes) -> tuple[list[Call], list[Call]]:
         """The calls of the coin's client, and those of the tool."""
-        from hypernode_wallet.coins import locate_node
-        from hypernode_wallet.common import Failure
-        from hypernode_wallet.network import Network
+        from hypernode_wallet.base.common import Failure
+        from hypernode_wallet.base.network import Network
+        from hypernode_wallet.coin.coins import locate_node
 
         (self.top / ".litecoin/litecoin.conf").write_bytes(conf)
         self.calls.clear()

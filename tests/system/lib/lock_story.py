@@ -18,7 +18,7 @@ from .rpc_proxy import rpc_proxy
 from .waiting import wait
 
 sys.path.insert(0, str(REPOSITORY / "wallet"))
-from hypernode_wallet.lock_runs import Occasion, read_runs
+from hypernode_wallet.holder.lock_runs import Occasion, read_runs
 
 HOUR = 3600
 AT_START = "renewed at each start"

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from decimal import Decimal
 from pathlib import Path
 
-from hypernode_wallet.payout import Period
-from hypernode_wallet.rpc import RpcFailure
+from hypernode_wallet.coin.rpc import RpcFailure
+from hypernode_wallet.payouts.payout import Period
 
 SCHEMA = """CREATE TABLE transactions (block_height INTEGER, timestamp NUMERIC, address TEXT, recipient TEXT,
     amount NUMERIC, signature TEXT, block_hash TEXT, fee NUMERIC, reward NUMERIC, operation TEXT, openfield TEXT)"""

@@ -12,10 +12,10 @@ from decimal import Decimal
 from types import SimpleNamespace
 from unittest.mock import patch
 
-from hypernode_wallet.ledger import Ledger
-from hypernode_wallet.payout import Mark
-from hypernode_wallet.registration import Node as Member
-from hypernode_wallet.registration import encode_payload, reward_address_of
+from hypernode_wallet.base.registration import Node as Member
+from hypernode_wallet.base.registration import encode_payload, reward_address_of
+from hypernode_wallet.ledger.ledger import Ledger
+from hypernode_wallet.payouts.payout import Mark
 
 from .bitcoin_node import Node
 
@@ -97,7 +97,7 @@ class Bitcoin:
         self.dialect = "bitcoin"
         # For how many seconds the node keeps a new transaction out of its mempool, and each such one with its time.
         self.hold_seconds, self.held_back = 0, {}
-        world.enter_context(patch("hypernode_wallet.mempool.time", SimpleNamespace(sleep=self.pass_seconds)))
+        world.enter_context(patch("hypernode_wallet.coin.mempool.time", SimpleNamespace(sleep=self.pass_seconds)))
 
         self.wallet = self.make_wallet()
         # The wallet's oldest coin is a collateral, so a payout would take that first.

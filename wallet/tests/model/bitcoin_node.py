@@ -5,7 +5,7 @@ The coin's `dialect` makes it answer as Dogecoin 1.14 or Bitcoin Cash Node does,
 
 from decimal import Decimal
 
-from hypernode_wallet.rpc import RPC_INVALID_ADDRESS_OR_KEY, RPC_METHOD_NOT_FOUND, Rpc, RpcFailure
+from hypernode_wallet.coin.rpc import RPC_INVALID_ADDRESS_OR_KEY, RPC_METHOD_NOT_FOUND, Rpc, RpcFailure
 
 # A node relays no larger transaction, and holds no larger one together with its ancestors.
 BYTES_MAX, CHAIN_BYTES_MAX = 1200, 1500

@@ -4,7 +4,7 @@ import shutil
 from dataclasses import replace
 from decimal import Decimal
 
-from hypernode_wallet.plan import Basis, Change, Price
+from hypernode_wallet.payouts.plan import Basis, Change, Price
 
 from .judge import follow_advice, pay_all
 from .world import NETWORK_ID, Payment, Period

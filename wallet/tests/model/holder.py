@@ -18,20 +18,20 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
-from hypernode_wallet.change import change
+from hypernode_wallet.base.common import Failure, Json
+from hypernode_wallet.base.network import Network
+from hypernode_wallet.base.registration import Node
 from hypernode_wallet.cli import parse_command_line, run_command
-from hypernode_wallet.coin_conf import Conf
-from hypernode_wallet.collateral import Collateral, read_collateral
-from hypernode_wallet.common import Failure, Json
-from hypernode_wallet.holder_options import HolderOptions
-from hypernode_wallet.holdings import holdings
-from hypernode_wallet.leave import leave
-from hypernode_wallet.lock_runs import TRIAL_VARIABLE
-from hypernode_wallet.network import Network
-from hypernode_wallet.register import register
-from hypernode_wallet.registration import Node
-from hypernode_wallet.rpc import RPC_INVALID_ADDRESS_OR_KEY, RPC_METHOD_NOT_FOUND, Rpc, RpcFailure, Unavailable
-from hypernode_wallet.wallet import CoinId, outpoint_of
+from hypernode_wallet.coin.collateral import Collateral, read_collateral
+from hypernode_wallet.coin.conf import Conf
+from hypernode_wallet.coin.rpc import RPC_INVALID_ADDRESS_OR_KEY, RPC_METHOD_NOT_FOUND, Rpc, RpcFailure, Unavailable
+from hypernode_wallet.coin.wallet import CoinId, outpoint_of
+from hypernode_wallet.holder.change import change
+from hypernode_wallet.holder.holdings import holdings
+from hypernode_wallet.holder.leave import leave
+from hypernode_wallet.holder.lock_runs import TRIAL_VARIABLE
+from hypernode_wallet.holder.options import HolderOptions
+from hypernode_wallet.holder.register import register
 
 NETWORK = Network("coin", prefix=0x7F, collateral=25, start_height=1, has_rules=True)
 FEE, STRANGER, VAULT = Decimal("0.001"), "0014" + "ee" * 20, "holder-hypernode-collateral"
@@ -99,9 +99,9 @@ class Computer(ExitStack):
         self.start_node()
         self.said = self.enter_context(patch("sys.stderr", io.StringIO()))
         self.keyboard = self.enter_context(patch("sys.stdin", io.StringIO()))
-        self.enter_context(patch("hypernode_wallet.relock.Rpc", self.reach))
-        self.enter_context(patch("hypernode_wallet.start_lock.run_as_node", self.try_command))
-        self.enter_context(patch("hypernode_wallet.start_lock.FIRST_RUN_SECONDS_MAX", 0))
+        self.enter_context(patch("hypernode_wallet.holder.relock.Rpc", self.reach))
+        self.enter_context(patch("hypernode_wallet.holder.start_lock.run_as_node", self.try_command))
+        self.enter_context(patch("hypernode_wallet.holder.start_lock.FIRST_RUN_SECONDS_MAX", 0))
         # What happens while the tool waits.
         self.meanwhile = self.enter_context(patch("time.sleep"))
         self.add_wallet("holder")

@@ -6,11 +6,11 @@ from dataclasses import dataclass, replace
 from io import StringIO
 from unittest.mock import patch
 
-from hypernode_wallet import payout_options
-from hypernode_wallet.announced import Announced
+from hypernode_wallet.base.common import Failure
+from hypernode_wallet.base.timer_service import User
 from hypernode_wallet.cli import parse_command_line, run_command
-from hypernode_wallet.common import Failure
-from hypernode_wallet.timer_service import User
+from hypernode_wallet.payouts.announced import Announced
+from hypernode_wallet.treasury import payout_options
 
 from .world import Hypernode
 
@@ -56,27 +56,27 @@ class Server:
         follow_file.write_text("OPTIONS=--network hnet1q --rpc 127.0.0.1:7 --cookie /cookie")
 
         stand_ins = {
-            "network.Network.read": lambda _: world.network,
-            "server.FOLLOW_OPTIONS_FILE": follow_file,
-            "payout_commands.FOLLOW_OPTIONS_FILE": follow_file,
-            "payout_commands.FOLLOW_LEDGER": world.ledger_file,
-            "payout_commands.OwnNode": Client,
-            "payout_commands.require_package": lambda: None,
-            "payout_commands.find_present_user": lambda: self.user,
-            "payout_commands.PAYOUTS_DIRECTORY": self.payouts,
-            "payout_options.connect": self.connect,
-            "timer_options_file.OPTIONS_FILE": self.options_file,
-            "timer_setup.OwnNode": Client,
-            "timer_setup.PAYOUTS_DIRECTORY": self.payouts,
-            "timer_setup.require_package": lambda: None,
-            "timer_setup.find_user": lambda name, _: User(name or "coin", 0, 0, [], ""),
-            "timer_setup.running_as": nullcontext,
-            "timer_setup.give_to": lambda _, directory: directory.mkdir(exist_ok=True),
-            "timer_setup.list_stores_in_homes": list,
-            "timer_setup.find_coins_host": lambda _: "127.0.0.1",
-            "timer_setup.allow_host": lambda _: None,
-            "timer_setup.stop_timers": lambda: None,
-            "timer_setup.run_systemctl": self.run_systemctl,
+            "base.network.Network.read": lambda _: world.network,
+            "commands.server.FOLLOW_OPTIONS_FILE": follow_file,
+            "commands.payout_commands.FOLLOW_OPTIONS_FILE": follow_file,
+            "commands.payout_commands.FOLLOW_LEDGER": world.ledger_file,
+            "commands.payout_commands.OwnNode": Client,
+            "commands.payout_commands.require_package": lambda: None,
+            "commands.payout_commands.find_present_user": lambda: self.user,
+            "commands.payout_commands.PAYOUTS_DIRECTORY": self.payouts,
+            "treasury.payout_options.connect": self.connect,
+            "timer.options_file.OPTIONS_FILE": self.options_file,
+            "timer.setup.OwnNode": Client,
+            "timer.setup.PAYOUTS_DIRECTORY": self.payouts,
+            "timer.setup.require_package": lambda: None,
+            "timer.setup.find_user": lambda name, _: User(name or "coin", 0, 0, [], ""),
+            "timer.setup.running_as": nullcontext,
+            "timer.setup.give_to": lambda _, directory: directory.mkdir(exist_ok=True),
+            "timer.setup.list_stores_in_homes": list,
+            "timer.setup.find_coins_host": lambda _: "127.0.0.1",
+            "timer.setup.allow_host": lambda _: None,
+            "timer.setup.stop_timers": lambda: None,
+            "timer.setup.run_systemctl": self.run_systemctl,
         }
         self.connect_coin = payout_options.connect
         for name, value in stand_ins.items():

@@ -4,7 +4,7 @@ from dataclasses import replace
 from decimal import Decimal
 from itertools import groupby
 
-from hypernode_wallet.common import Failure
+from hypernode_wallet.base.common import Failure
 
 from .world import WEIGHTS, Killed
 

@@ -11,27 +11,31 @@ from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import patch
 
-from hypernode_wallet import questions
-from hypernode_wallet.announced import Announced
-from hypernode_wallet.autopay import autopay
-from hypernode_wallet.coins import NodeAccess
-from hypernode_wallet.common import UNIT, Failure
-from hypernode_wallet.fees import Fees
-from hypernode_wallet.network import Network
-from hypernode_wallet.own_node import NoFigures, OwnNode, Shares
-from hypernode_wallet.pay import Order, pay
-from hypernode_wallet.payout import PayoutFile, Period
-from hypernode_wallet.payout_options import PayerOptions, TimerOptions
-from hypernode_wallet.payout_store import open_store
-from hypernode_wallet.plan import Basis, Plan, Price
-from hypernode_wallet.rpc import Unavailable
+from hypernode_wallet.base.common import UNIT, Failure
+from hypernode_wallet.base.network import Network
+from hypernode_wallet.coin.coins import NodeAccess
+from hypernode_wallet.coin.fees import Fees
+from hypernode_wallet.coin.rpc import Unavailable
+from hypernode_wallet.payouts import questions
+from hypernode_wallet.payouts.announced import Announced
+from hypernode_wallet.payouts.own_node import NoFigures, OwnNode, Shares
+from hypernode_wallet.payouts.payout import PayoutFile, Period
+from hypernode_wallet.payouts.plan import Basis, Plan, Price
+from hypernode_wallet.payouts.store import open_store
+from hypernode_wallet.timer.autopay import autopay
+from hypernode_wallet.treasury.pay import Order, pay
+from hypernode_wallet.treasury.payout_options import PayerOptions, TimerOptions
 
 NETWORK_ID, HOUR = "0123abcd", 3600
 # The tool reads only the last days, so a period must be longer than that.
 ORIGIN, ROUND_SECONDS = 1_800_000_000, 18 * HOUR
 WEIGHTS = [1, 1, 2, 3, 3]
 # With five payees, a payout then takes several transactions on Bitcoin, and several runs on Bismuth.
-SMALL_LIMITS = {"payout.OUTPUTS_PER_PART": 3, "bismuth_payer.UNMINED_MAX": 3, "bismuth_payer.FINAL_DEPTH": 6}
+SMALL_LIMITS = {
+    "payouts.payout.OUTPUTS_PER_PART": 3,
+    "payers.bismuth_payer.UNMINED_MAX": 3,
+    "payers.bismuth_payer.FINAL_DEPTH": 6,
+}
 INPUTS_MAX, LAG_BLOCKS = 4, 2
 
 
@@ -136,19 +140,19 @@ class World(ExitStack):
             return self.now
 
         stand_ins = SMALL_LIMITS | {
-            "merging.INPUTS_MAX": INPUTS_MAX,
-            "bitcoin_upkeep.INPUTS_MAX": INPUTS_MAX,
-            "block_rewards.LAG_BLOCKS": LAG_BLOCKS,
-            "payout_store.TIMER_DIRECTORY": self.state,
-            "payout_store.store_path_for": lambda _: self.folder / "home/store.db",
-            "payout_options.store_path_for": lambda _: self.folder / "home/store.db",
-            "payout_options.connect": getattr(self.coin, "connect", None),
-            "payout_options.BismuthNode": lambda _: self.coin,
-            "payout_options.BismuthKey": SimpleNamespace(read=lambda _: self.coin),
-            "chain_marks.now": now,
-            "bismuth_payer.time": SimpleNamespace(time=now),
-            "bismuth_ledger.time": SimpleNamespace(time=now),
-            "pay.time": SimpleNamespace(time=now, monotonic=now, sleep=lambda _: self.pass_minutes(1)),
+            "payers.merging.INPUTS_MAX": INPUTS_MAX,
+            "payers.bitcoin_upkeep.INPUTS_MAX": INPUTS_MAX,
+            "payers.block_rewards.LAG_BLOCKS": LAG_BLOCKS,
+            "payouts.store.TIMER_DIRECTORY": self.state,
+            "payouts.store.store_path_for": lambda _: self.folder / "home/store.db",
+            "treasury.payout_options.store_path_for": lambda _: self.folder / "home/store.db",
+            "treasury.payout_options.connect": getattr(self.coin, "connect", None),
+            "treasury.payout_options.BismuthNode": lambda _: self.coin,
+            "treasury.payout_options.BismuthKey": SimpleNamespace(read=lambda _: self.coin),
+            "payers.chain_marks.now": now,
+            "payers.bismuth_payer.time": SimpleNamespace(time=now),
+            "payers.bismuth_ledger.time": SimpleNamespace(time=now),
+            "treasury.pay.time": SimpleNamespace(time=now, monotonic=now, sleep=lambda _: self.pass_minutes(1)),
         }
         for name, value in stand_ins.items():
             self.enter_context(patch(f"hypernode_wallet.{name}", value))

@@ -24,9 +24,11 @@ from mutmut.mutation import file_mutation
 HERE = Path(__file__).resolve().parent
 REPOSITORY = HERE.parents[2]
 WALLET = "wallet"
-FILES = """announcer attempts bismuth_payer bitcoin_history bitcoin_payer bitcoin_upkeep block_rewards change collateral
-fees holding leave mempool merging owed pay payees payer payout_funding payout_history plan questions receipts reckoner
-register reserve reward_owners timer wallet"""
+FILES = """coin/collateral coin/fees coin/mempool coin/wallet holder/attempts holder/change holder/holding
+holder/leave holder/register payers/bismuth_payer payers/bitcoin_history payers/bitcoin_payer payers/bitcoin_upkeep
+payers/block_rewards payers/merging payers/payees payers/payout_funding payers/payout_history payers/reward_owners
+payouts/owed payouts/payer payouts/plan payouts/questions payouts/receipts timer/announcer timer/reckoner
+timer/reserve timer/timer treasury/pay"""
 CONFIGURATION = """[tool.mutmut]
 source_paths = ["."]
 disable_mutation_types = ["string.wrap", "string.lower", "string.upper"]
@@ -114,7 +116,8 @@ def is_found(mutant, traced, unbroken):
 
 def parse_command_line():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("files", nargs="*", default=[f"{it}.py" for it in FILES.split()], help="such as owed.py")
+    files = [f"{it}.py" for it in FILES.split()]
+    parser.add_argument("files", nargs="*", default=files, help="such as payouts/owed.py")
     parser.add_argument("--count", type=int, default=300, help="how many mutants to draw (300)")
     parser.add_argument("--seed", type=int, required=True)
     parser.add_argument("--again", type=Path, metavar="FILE", help="try only the survivors in this earlier output")

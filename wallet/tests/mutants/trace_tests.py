@@ -18,7 +18,7 @@ def each_test(suite):
 
 
 tests = [it for it in each_test(unittest.defaultTestLoader.discover("tests")) if "_drawn" not in it.id()]
-coverage, traced = Coverage(data_file=None, include=["hypernode_wallet/*"]), []
+coverage, traced = Coverage(data_file=None, include=["hypernode_wallet/**"]), []
 coverage.start()
 for test in tests:
     coverage.switch_context(test.id())
@@ -31,7 +31,8 @@ coverage.stop()
 
 by_name, data = {it["name"]: it for it in traced}, coverage.get_data()
 for file in data.measured_files():
+    module = Path(file).relative_to(Path("hypernode_wallet").resolve()).as_posix()
     for line, names in data.contexts_by_lineno(file).items():
         for name in filter(None, names):
-            by_name[name]["lines"].setdefault(Path(file).name, []).append(line)
+            by_name[name]["lines"].setdefault(module, []).append(line)
 Path(sys.argv[1]).write_text(json.dumps(traced))
