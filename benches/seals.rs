@@ -20,7 +20,7 @@ use std::time::Duration;
 use ed25519_compact::{PublicKey as BareKey, Signature as BareSignature};
 use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::types::checkpoint::{Checkpoint, Voter};
-use hypernode_core::types::clock::{Height, Round};
+use hypernode_core::types::clock::{Height, Round, SealIndex};
 use hypernode_core::types::codec;
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::key::{SecretKey, Verifier};
@@ -130,10 +130,19 @@ fn check(count: usize) {
     let any = Hash([1; 32]);
     let (round, height, block) = (Round(1), Height(19), BlockHash(any));
     let (history, state, registry, signers, voters) = (any, any, any, any, any);
-    let checkpoint =
-        Checkpoint { index: 1, round, height, block, history, state, registry, signers, voters };
+    let checkpoint = Checkpoint {
+        index: SealIndex(1),
+        round,
+        height,
+        block,
+        history,
+        state,
+        registry,
+        signers,
+        voters,
+    };
     let enough = 2 * count / 3 + 1;
-    let position = (1, 0, Step::Commit);
+    let position = (SealIndex(1), 0, Step::Commit);
     let sign = |key| {
         let fresh = Verifier::default();
         Vote::sign(position, Some(checkpoint.id()), key, &network, &fresh).signature

@@ -47,7 +47,7 @@ pub fn answer(
             PeerMessage::Bodies { request, bodies: take_fitting(bodies, BODIES_BYTES_MAX) }
         }
         PeerMessage::WantSeals { request, after } => {
-            let seals = chain.seals.iter().skip(position(after));
+            let seals = chain.seals.iter().skip(position(after.0));
             PeerMessage::Seals { request, seals: take_fitting(seals, SEALS_BYTES_MAX) }
         }
         PeerMessage::WantHeaders { request, .. }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use hypernode_core::types::clock::{Height, Timestamp};
+use hypernode_core::types::clock::{Height, SealIndex, Timestamp};
 use hypernode_core::types::hash::TxId;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::relay::RelayMessage;
@@ -42,7 +42,7 @@ pub struct Peer {
     /// The height of the highest block that the node has shown to this peer.
     pub node_height: Height,
     /// The index of the newest seal that it has shown.
-    pub node_seal: u64,
+    pub node_seal: SealIndex,
     /// The messages that the node has announced to this peer.
     pub node_messages: BTreeSet<TxId>,
     /// The messages that this peer will fetch from the node when that announces them.
@@ -70,7 +70,7 @@ impl Peer {
             is_ready: false,
             has_subscriber: false,
             node_height: Height(0),
-            node_seal: 0,
+            node_seal: SealIndex::GENESIS,
             node_messages: BTreeSet::new(),
             lacking: BTreeSet::new(),
             block_due: None,

@@ -13,7 +13,7 @@ use std::ops::Range;
 use std::os::fd::{AsFd, BorrowedFd};
 
 use hypernode_core::rules::plan::is_on_dial_list;
-use hypernode_core::types::clock::{Round, Slot, Timestamp};
+use hypernode_core::types::clock::{Round, SealIndex, Slot, Timestamp};
 use hypernode_core::types::message::{ByeReason, PeerMessage};
 use hypernode_core::types::rng::Rng;
 use hypernode_node::net::noise;
@@ -72,8 +72,8 @@ enum Scene {
 #[derive(Default, Serialize)]
 struct Seen {
     /// The index of the last seal that it has prepared, and committed, as the others have.
-    prepared: u64,
-    committed: u64,
+    prepared: SealIndex,
+    committed: SealIndex,
     /// How often it has said goodbye for each reason.
     byes: BTreeMap<&'static str, u64>,
     visits_begun: u64,

@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::rules::sealed::Anchor;
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::compact::{
     CompactMessage, EqualVotes, PackedVotes, Positions, VotersTag,
@@ -65,7 +66,7 @@ impl Voting {
         }
     }
 
-    pub fn index(&self) -> u64 {
+    pub fn index(&self) -> SealIndex {
         self.candidate.seal.index
     }
 

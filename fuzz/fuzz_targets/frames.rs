@@ -4,7 +4,7 @@
 #![no_main]
 
 use hypernode_node::net::frame::{DecodeError, FrameDecoder, ExpectedResponses};
-use hypernode_core::types::clock::Height;
+use hypernode_core::types::clock::{Height, SealIndex};
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::point::Point;
@@ -25,8 +25,8 @@ fn cut(stream: &[u8], piece: usize, asked: usize) -> (Vec<(PeerMessage, u32)>, O
     for _ in 0..asked {
         owed.asked(&PeerMessage::WantHeaders { request: 1, above });
         owed.asked(&PeerMessage::WantBodies { request: 1, points: vec![above] });
-        owed.asked(&PeerMessage::WantSeals { request: 1, after: 0 });
-        owed.asked(&PeerMessage::WantState { request: 1, index: 1, part: 0 });
+        owed.asked(&PeerMessage::WantSeals { request: 1, after: SealIndex::GENESIS });
+        owed.asked(&PeerMessage::WantState { request: 1, index: SealIndex(1), part: 0 });
     }
     let mut decoder = FrameDecoder::new(owed);
     let mut messages = Vec::new();

@@ -11,7 +11,7 @@ use hypernode::cli::maintain::sign_state::document::Document;
 use hypernode_node::disk::sign_state_file::identity::Identity;
 use hypernode_node::disk::sign_state_file::newest;
 use hypernode_node::disk::sign_state_file::page::{self, Content, FORMAT, PAGE_BYTES, PageError};
-use hypernode_core::types::clock::{Round, Slot};
+use hypernode_core::types::clock::{Round, Slot, SealIndex};
 use hypernode_core::types::hash::{BlockHash, Hash, hash};
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
@@ -36,7 +36,7 @@ thread_local! {
 #[derive(Default)]
 struct Signed {
     blocks: BTreeMap<(Round, Slot), BlockHash>,
-    votes: BTreeMap<(u64, u32, Step), Option<Hash>>,
+    votes: BTreeMap<(SealIndex, u32, Step), Option<Hash>>,
 }
 
 fuzz_target!(|bytes: &[u8]| {
@@ -104,7 +104,7 @@ fn record(bytes: &[u8]) -> SignRecord {
     let steps = [Step::Propose, Step::Prepare, Step::Commit];
     let locked = Lock { view: u32::from(lock / 4), value: Hash([lock % 4; 32]) };
     let vote = VoteRecord {
-        index: u64::from(first),
+        index: SealIndex(u64::from(first)),
         view: u32::from(second / 3),
         step: steps[usize::from(second % 3)],
         value: (value != 0).then_some(Hash([value; 32])),

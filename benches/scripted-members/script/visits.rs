@@ -3,7 +3,7 @@
 //! They come as often as on a network with rounds of an hour, so a short round has only a part of them.
 //! Every board has a contact. Before the measured round each visits once, so that the reader has all.
 
-use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::clock::{SealIndex, Timestamp};
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::message::compact::CompactMessage;
 use hypernode_core::types::message::inquiry::{InquiryMessage, Question};
@@ -53,7 +53,7 @@ impl Script {
     /// Lets the boards hand over their contacts, as soon as the reader knows that they are members.
     pub(super) fn begin_first_visits(&mut self) {
         let newest = self.chain.sealed.checkpoint.index;
-        let is_ready = |it: &Peer| it.node_seal == newest && newest > 0;
+        let is_ready = |it: &Peer| it.node_seal == newest && newest > SealIndex::GENESIS;
         let is_due =
             self.coin.role == Role::Reader && self.chain.plan.round < self.coin.last_round();
         if !is_due || !self.peers.iter().any(is_ready) {

@@ -16,7 +16,7 @@ use hypernode_core::contract::event::{Input, Output};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::tables::{DbView, Table};
 use hypernode_core::node::{Node, Setup};
-use hypernode_core::types::clock::{Monotonic, Now};
+use hypernode_core::types::clock::{Monotonic, Now, SealIndex};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::{SecretKey, Verifier};
@@ -82,7 +82,7 @@ fn main() {
     };
     let mut node = Node::open(setup, now, &disk).expect("an empty disk is a new node");
 
-    while node.status(now).tip.seal < 2 {
+    while node.status(now).tip.seal < SealIndex(2) {
         let sleep_ms = node.next_wake().since(now.mono).max(1);
         now = Now { wall: now.wall.plus(sleep_ms), mono: now.mono.plus(sleep_ms), ..now };
         for output in node.step(now, Input::Wake, Vec::new(), &disk) {

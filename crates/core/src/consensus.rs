@@ -63,7 +63,7 @@ use crate::rules::names::Names;
 use crate::rules::pace::FIRST_SINGLE_BLOCK_VIEW;
 use crate::rules::sealed::SealedState;
 use crate::types::checkpoint::Checkpoint;
-use crate::types::clock::{Monotonic, Now};
+use crate::types::clock::{Monotonic, Now, SealIndex};
 use crate::types::key::{PublicKey, SecretKey, Verifier};
 use crate::types::network::{Network, Source};
 use crate::types::point::Point;
@@ -107,7 +107,7 @@ pub(crate) enum ConsensusOutcome {
     /// until the node has made a seal of it.
     Decided(Quorum, Option<Rc<SealedState>>),
     /// The instance of this seal index has entered a new view.
-    Entered { index: u64, view: u32 },
+    Entered { index: SealIndex, view: u32 },
     /// A voter signed two different votes, or two different proposals, for one step of a view.
     Equivocation(Vote, Vote),
     /// We are the proposer, and need a new block on the final one. The node answers with
@@ -131,14 +131,14 @@ pub(crate) struct Consensus {
     /// Votes and proposals for an instance that is about to open here, and the indices for which
     /// they are kept. Quick seals follow each other faster than lost votes are repeated.
     next_instance_queue: VerificationQueue,
-    next_instance_indices: Range<u64>,
+    next_instance_indices: Range<SealIndex>,
     /// The last seal decided here: its index, and the milliseconds from the round's last forging
     /// slot until the decision.
-    last_decision_delay_ms: Option<(u64, u64)>,
+    last_decision_delay_ms: Option<(SealIndex, u64)>,
     /// The newest certificate, once a peer has asked for its commits.
     served_certificate: Option<Quorum>,
     /// The database has no prepare quorum of an index below this one.
-    quorums_deleted_below: u64,
+    quorums_deleted_below: SealIndex,
     due: Monotonic,
 }
 
@@ -154,10 +154,10 @@ impl Consensus {
             voters_for_batches_min: VOTERS_FOR_BATCHES_MIN,
             verification_queue: VerificationQueue::default(),
             next_instance_queue: VerificationQueue::default(),
-            next_instance_indices: 0..0,
+            next_instance_indices: Range::default(),
             last_decision_delay_ms: None,
             served_certificate: None,
-            quorums_deleted_below: 0,
+            quorums_deleted_below: SealIndex::GENESIS,
             due: Monotonic(0),
         }
     }
@@ -372,7 +372,7 @@ impl Consensus {
     }
 
     /// Records how long after the last forging slot of its round a seal was decided.
-    pub(crate) fn record_decision(&mut self, index: u64, delay_ms: u64) {
+    pub(crate) fn record_decision(&mut self, index: SealIndex, delay_ms: u64) {
         self.last_decision_delay_ms = Some((index, delay_ms));
         if let Some(open) = &mut self.open {
             open.forget_states();
@@ -381,7 +381,7 @@ impl Consensus {
     }
 
     /// How long after its round a seal was decided, if it is the last one that was decided here.
-    pub(crate) fn decision_delay_ms(&self, index: u64) -> Option<u64> {
+    pub(crate) fn decision_delay_ms(&self, index: SealIndex) -> Option<u64> {
         let (decided_index, delay_ms) = self.last_decision_delay_ms?;
         (decided_index == index).then_some(delay_ms)
     }
@@ -482,9 +482,9 @@ impl Consensus {
 
     /// The instances whose messages we keep until they open: with quick seals the two after the
     /// certified seal, apart from the one that is open.
-    fn indices_to_buffer(&self, chain: &Chain) -> Range<u64> {
+    fn indices_to_buffer(&self, chain: &Chain) -> Range<SealIndex> {
         if !chain.seals().uses_quick_seals() {
-            return 0..0;
+            return Range::default();
         }
         let next = chain.certified_index() + 1;
         let first = if self.open.is_some() { next + 1 } else { next };
@@ -508,7 +508,7 @@ impl Consensus {
 
     /// Deletes the prepare quorums and registries of the instances up to this index. Call it in the
     /// event that stores their certificate, so that it costs no flush of its own.
-    pub(crate) fn delete_prepared(&mut self, db: &mut Overlay, up_to: u64) {
+    pub(crate) fn delete_prepared(&mut self, db: &mut Overlay, up_to: SealIndex) {
         if self.network.source == Source::Ledger {
             prepared_registries::delete_up_to(db, up_to);
         }
@@ -521,6 +521,6 @@ impl Consensus {
         {
             db.delete(Table::Prepared, key);
         }
-        self.quorums_deleted_below = up_to.saturating_add(1);
+        self.quorums_deleted_below = up_to.next();
     }
 }

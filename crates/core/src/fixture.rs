@@ -26,7 +26,7 @@ use crate::rules::validity::{IdentifiedTx, Rules};
 use crate::types::address::Address;
 use crate::types::block::{Block, messages_root};
 use crate::types::checkpoint::{Checkpoint, Registered, Voter};
-use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};
+use crate::types::clock::{Height, Monotonic, Now, Round, SealIndex, Slot, Timestamp};
 use crate::types::endpoint::Endpoint;
 use crate::types::hash::{BlockHash, Hash};
 use crate::types::header::Header;
@@ -87,12 +87,12 @@ pub(crate) fn key(number: u8) -> SecretKey {
 }
 
 /// A dummy checkpoint whose round and height are `index`, and whose hashes all repeat `byte`.
-pub(crate) fn checkpoint(index: u64, byte: u8) -> Checkpoint {
+pub(crate) fn checkpoint(index: SealIndex, byte: u8) -> Checkpoint {
     let hash = Hash([byte; 32]);
     Checkpoint {
         index,
-        round: Round(index),
-        height: Height(index),
+        round: Round(index.0),
+        height: Height(index.0),
         block: BlockHash(hash),
         history: hash,
         state: hash,

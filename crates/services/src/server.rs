@@ -21,6 +21,7 @@ use hypernode_cli_support::input::{file, network_file, secret, sign_state};
 use hypernode_cli_support::text::output::{escape_path, print_stderr};
 use hypernode_cli_support::text::progress::Progress;
 use hypernode_core::contract::event::RestoredKey;
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::key::{PublicKey, SecretKey};
 use hypernode_core::types::network::Network;
@@ -221,7 +222,7 @@ impl Server {
         sign_state::mark_missing(Path::new(SIGN_DIR), &self.network, self.public_key)?;
 
         let data_dir = Path::new(DATA_DIR);
-        let wait = Some(RestoredKey::new(0, None));
+        let wait = Some(RestoredKey::new(SealIndex::GENESIS, None));
         let pending = PendingRestore { wait, ..PendingRestore::default() };
         pending.write(data_dir).map_err(|error| file::write_failure(data_dir, &error))?;
 

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use hypernode_core::contract::tables::{self, Batch, DbView, Table};
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::seal::Quorum;
 use hypernode_core::types::sign::{ProtectionState, SignRecord, SignState};
 
@@ -167,7 +168,7 @@ impl Disk {
     }
 
     /// Deletes the seals from `index` on, as if a backup from just before that seal were restored.
-    pub(crate) fn restore_to_before_seal(&mut self, index: u64) {
+    pub(crate) fn restore_to_before_seal(&mut self, index: SealIndex) {
         self.tables[Table::Seals as usize].retain(|key, _| key[..] < tables::index_key(index)[..]);
         self.unflushed.clear();
         self.restore_count += 1;
@@ -187,7 +188,7 @@ impl Disk {
     }
 
     /// The prepare quorum that is stored for the seal of this index.
-    pub(crate) fn prepare_quorum(&self, index: u64) -> Option<Quorum> {
+    pub(crate) fn prepare_quorum(&self, index: SealIndex) -> Option<Quorum> {
         tables::parse(&self.get(Table::Prepared, &tables::index_key(index))?)
     }
 }

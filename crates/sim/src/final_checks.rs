@@ -12,7 +12,7 @@ use hypernode_core::node::{Node, Setup};
 use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::rules::sealed::Anchor;
 use hypernode_core::rules::state::ChainState;
-use hypernode_core::types::clock::{Height, Round, Slot};
+use hypernode_core::types::clock::{Height, Round, SealIndex, Slot};
 use hypernode_core::types::hash::{BlockHash, hash};
 use hypernode_core::types::point::Point;
 use hypernode_core::types::tx::{Statement, Subject, TxKey};
@@ -422,7 +422,7 @@ impl World {
     /// If agreement is broken, checks that at least one honest host has halted, and so has each
     /// that saw two checkpoints for its last seal.
     pub(crate) fn check_halts_on_conflict(&mut self) {
-        let conflicts: Vec<u64> = self.checks.seals.conflicting_indices().collect();
+        let conflicts: Vec<SealIndex> = self.checks.seals.conflicting_indices().collect();
         let Some(first) = conflicts.first() else { return };
         let halted = &self.checks.seals.halted;
         let has_any_halted = halted.iter().any(|host| self.hosts[*host].honest);
@@ -439,8 +439,11 @@ impl World {
     }
 
     /// The index of the newest seal that every honest host has adopted.
-    pub(crate) fn common_seal_index(&self) -> u64 {
-        self.honest_hosts().map(|host| adopted_seal_index(self, host)).min().unwrap_or(0)
+    pub(crate) fn common_seal_index(&self) -> SealIndex {
+        self.honest_hosts()
+            .map(|host| adopted_seal_index(self, host))
+            .min()
+            .unwrap_or(SealIndex::GENESIS)
     }
 
     pub(crate) fn honest_tip(&self) -> Option<Point> {

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use hypernode_core::contract::tables::{self, Table};
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::checkpoint::Checkpoint;
-use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::clock::{SealIndex, Timestamp};
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::rng::Rng;
 
@@ -66,15 +66,19 @@ pub(crate) fn run_while(
 }
 
 /// The index of the newest seal that a host has adopted.
-pub(crate) fn adopted_seal_index(world: &World, host: usize) -> u64 {
-    world.checks.seals.newest_adopted(host).map_or(0, |checkpoint| checkpoint.index)
+pub(crate) fn adopted_seal_index(world: &World, host: usize) -> SealIndex {
+    world
+        .checks
+        .seals
+        .newest_adopted(host)
+        .map_or(SealIndex::GENESIS, |checkpoint| checkpoint.index)
 }
 
 /// Whether all `hosts` have adopted the seal with this index, or a later one.
 pub(crate) fn all_sealed(
     world: &World,
     hosts: impl IntoIterator<Item = usize>,
-    index: u64,
+    index: SealIndex,
 ) -> bool {
     hosts.into_iter().all(|host| adopted_seal_index(world, host) >= index)
 }
@@ -87,12 +91,12 @@ pub(crate) fn all_sealed_round(
 ) -> bool {
     hosts.into_iter().all(|host| {
         let newest = world.checks.seals.newest_adopted(host);
-        newest.is_some_and(|seal| seal.index > 0 && seal.round.0 >= round)
+        newest.is_some_and(|seal| seal.index > SealIndex::GENESIS && seal.round.0 >= round)
     })
 }
 
 /// The seal of an index on a host's disk.
-pub(crate) fn seal_of(world: &World, host: usize, index: u64) -> Option<Checkpoint> {
+pub(crate) fn seal_of(world: &World, host: usize, index: SealIndex) -> Option<Checkpoint> {
     tables::seal(&world.hosts[host].disk, index).map(|stored| *stored.checkpoint())
 }
 

@@ -10,6 +10,7 @@ use hypernode_core::node::Node;
 use hypernode_core::node::supervisor::Supervisor;
 use hypernode_core::retention::policy::Retention;
 use hypernode_core::types::checkpoint::{Checkpoint, voters_digest};
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::Hash;
@@ -100,7 +101,7 @@ pub(crate) struct Host {
     /// The trust lists and restarts of an earlier database, which the node is given at each start.
     pub recovery_state: Vec<Input>,
     /// The seal on which the key had last voted when the owner gave the database up.
-    pub last_vote_on_lost_chain: Option<u64>,
+    pub last_vote_on_lost_chain: Option<SealIndex>,
 }
 
 /// A scheduled crash, which waits for a trigger.
@@ -232,7 +233,7 @@ impl Host {
 
     /// Whether the host's network file lists a checkpoint after seal `adopted`. Until it reaches
     /// that one, the host may discard certificates.
-    pub(crate) fn has_trusted_checkpoint_after(&self, adopted: u64) -> bool {
+    pub(crate) fn has_trusted_checkpoint_after(&self, adopted: SealIndex) -> bool {
         let network = self.own_network();
         let last = network.and_then(|network| network.checkpoints.last());
         last.is_some_and(|last| last.checkpoint.index > adopted)
@@ -243,7 +244,7 @@ impl Host {
     }
 
     /// Whether the host's network file lists a checkpoint with new voters at this index.
-    pub(crate) fn lists_checkpoint(&self, index: u64) -> bool {
+    pub(crate) fn lists_checkpoint(&self, index: SealIndex) -> bool {
         self.listed_checkpoints().any(|listed| listed.index == index)
     }
 
@@ -254,7 +255,7 @@ impl Host {
     }
 
     /// The newest listed checkpoint with new voters that the host's seal `index` is or follows.
-    pub(crate) fn followed_checkpoint(&self, index: u64) -> Option<(u64, Hash)> {
+    pub(crate) fn followed_checkpoint(&self, index: SealIndex) -> Option<(SealIndex, Hash)> {
         let below = self.listed_checkpoints().filter(|listed| listed.index <= index);
         let followed = below.filter(|listed| match tables::seal(&self.disk, listed.index) {
             Some(held) => held.checkpoint() == *listed,

@@ -11,7 +11,7 @@ use hypernode_core::retention::import::{Import, ImportError};
 use hypernode_core::retention::item::{Item, Position};
 use hypernode_core::retention::policy::Keep;
 use hypernode_core::types::checkpoint::Checkpoint;
-use hypernode_core::types::clock::Now;
+use hypernode_core::types::clock::{Now, SealIndex};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::tx::Body;
@@ -82,7 +82,7 @@ impl World {
         chain: &[&CheckedBlock],
     ) -> Result<(), String> {
         let floor = Floor::of(disk);
-        for index in floor.seal.max(1)..=sealed.index {
+        for index in floor.seal.max(SealIndex(1)).through(sealed.index) {
             if tables::seal(disk, index).is_none() {
                 return Err(format!("has lost seal {index}"));
             }

@@ -411,7 +411,7 @@ pub(crate) fn build_report(options: &Options, plan: Vec<Fault>, world: &World) -
         refused: world.checks.refused.clone(),
         two_blocks: world.checks.two_blocks,
         byzantine_votes: world.checks.byzantine_votes(),
-        seals: world.common_seal_index(),
+        seals: world.common_seal_index().0,
         views: world.checks.seals.total_views(),
         conflicts: world.checks.seals.conflicting_indices().count() as u64,
         halted: world.checks.seals.halted.iter().filter(|host| world.hosts[**host].honest).count()

@@ -16,7 +16,7 @@ use hypernode_core::contract::event::Input;
 use hypernode_core::contract::tables;
 use hypernode_core::contract::tables::Table;
 use hypernode_core::types::checkpoint::Checkpoint;
-use hypernode_core::types::clock::DAY_MS;
+use hypernode_core::types::clock::{DAY_MS, SealIndex};
 use hypernode_core::types::network::Profile;
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::sign::VoteRecord;
@@ -200,7 +200,9 @@ impl Run {
         let hosts = &self.world.hosts;
         let Some(vote) = hosts[host].disk.signed.vote else { return true };
         let committed = vote.index - u64::from(vote.lock.is_none());
-        let needed = newest_seal(&hosts[host].disk).map_or(0, |seal| seal.index).max(committed);
+        let needed = newest_seal(&hosts[host].disk)
+            .map_or(SealIndex::GENESIS, |seal| seal.index)
+            .max(committed);
         hosts.iter().any(|other| {
             let Some(node) = other.node() else { return false };
             newest_seal(&other.disk)

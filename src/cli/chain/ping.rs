@@ -8,6 +8,7 @@ use hypernode_cli_support::exit::Exit;
 use hypernode_cli_support::global_options::GlobalOptions;
 use hypernode_cli_support::input::peer_client::{PeerClient, with_peer};
 use hypernode_cli_support::text::output::Output;
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::PublicKey;
@@ -51,7 +52,7 @@ struct Answer {
     address: String,
     public_key: PublicKey,
     height: Option<u64>,
-    seal: Option<u64>,
+    seal: Option<SealIndex>,
     /// The round-trip time of each answered ping.
     round_trip_us: Vec<u64>,
     /// The node's clock minus ours, measured by the fastest ping.

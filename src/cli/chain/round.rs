@@ -9,7 +9,7 @@ use hypernode_cli_support::text::output::Output;
 use hypernode_cli_support::text::table::Table;
 use hypernode_core::report::reasons;
 use hypernode_core::report::turns::TurnOutcome;
-use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::clock::{SealIndex, Timestamp};
 use hypernode_node::api_types::{
     ADVICE_TO_WRITE, RoundDocument, SlotDocument, SlotOutcome, StatusDocument,
 };
@@ -105,7 +105,7 @@ fn headline(document: &RoundDocument, now: Timestamp) -> String {
         format!("ends in {}", words(ends_at.since(now)))
     };
     let drawn = match drawn_from {
-        Some(0) => "drawn from genesis".to_owned(),
+        Some(SealIndex::GENESIS) => "drawn from genesis".to_owned(),
         Some(index) => format!("drawn from seal {index}"),
         None => "its draw is not kept any more".to_owned(),
     };

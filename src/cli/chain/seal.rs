@@ -8,6 +8,7 @@ use hypernode_cli_support::exit::Exit;
 use hypernode_cli_support::global_options::GlobalOptions;
 use hypernode_cli_support::text::output::Output;
 use hypernode_cli_support::text::table::Table;
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::name::Name;
 use hypernode_node::api_types::{SealDocument, VoterDocument};
 use hypernode_units::date;
@@ -63,7 +64,7 @@ fn list_fields(seal: &SealDocument) -> Vec<(&'static str, String)> {
     });
 
     fields.push(("decided", describe_decision(seal)));
-    if seal.index > 0 {
+    if seal.index > SealIndex::GENESIS {
         fields.push(("registry", changed_label(seal.registry_changed).to_owned()));
         fields.push(("voters", changed_label(seal.voters_changed).to_owned()));
     }
@@ -79,7 +80,7 @@ fn describe_decision(seal: &SealDocument) -> String {
             certificate.signed_weight,
             certificate.total_weight
         ),
-        None if seal.index == 0 => "genesis needs no votes".to_owned(),
+        None if seal.index == SealIndex::GENESIS => "genesis needs no votes".to_owned(),
         None => "by the network file, which lists it; no certificate is here".to_owned(),
     }
 }

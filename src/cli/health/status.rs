@@ -23,7 +23,7 @@ use hypernode_core::contract::status::{
 };
 use hypernode_core::report::ages::{idle_ms_until_next_beat, seal_age};
 use hypernode_core::report::health::{Health, Verdict};
-use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::clock::{SealIndex, Timestamp};
 use hypernode_core::types::name::{Name, title};
 use hypernode_core::types::text::plain;
 use hypernode_node::api_types::{MemberNames, StatusDocument, TurnsDocument};
@@ -497,14 +497,14 @@ fn round_and_slot(report: &Status) -> String {
 /// is normal on an idle network.
 fn describe_seal(seal: &SealStatus, is_overdue: bool) -> String {
     let mut text = match seal.index {
-        0 => "none yet".to_owned(),
+        SealIndex::GENESIS => "none yet".to_owned(),
         index => format!("{index} of round {}, height {}", seal.round, seal.height),
     };
     if let Some(delay_ms) = seal.delay_ms {
         text += &format!(", {} after its last slot", format_precise(delay_ms));
     }
     if is_overdue
-        && seal.index > 0
+        && seal.index > SealIndex::GENESIS
         && let Some(age @ 2..) = seal.age_rounds
     {
         text += &format!(", {age} rounds ago");
@@ -623,23 +623,24 @@ mod tests {
     #[test]
     fn seal_status_is_one_line_with_details_only_when_needed() {
         let mut seal = SealStatus {
-            index: 0,
+            index: SealIndex(0),
             round: Round(0),
             height: Height(0),
-            adopted: 0,
+            adopted: SealIndex(0),
             age_rounds: Some(0),
             delay_ms: None,
             open: None,
             quick: None,
         };
         assert_eq!(describe_seal(&seal, false), "none yet");
-        (seal.index, seal.adopted, seal.round, seal.height) = (7, 7, Round(9), Height(31));
+        (seal.index, seal.adopted, seal.round, seal.height) =
+            (SealIndex(7), SealIndex(7), Round(9), Height(31));
         (seal.age_rounds, seal.delay_ms) = (Some(1), Some(850));
         assert_eq!(
             describe_seal(&seal, false),
             "7 of round 9, height 31, 850 ms after its last slot"
         );
-        (seal.age_rounds, seal.delay_ms, seal.adopted) = (Some(4), None, 5);
+        (seal.age_rounds, seal.delay_ms, seal.adopted) = (Some(4), None, SealIndex(5));
         let said =
             "7 of round 9, height 31, 4 rounds ago; its block is not here, only that of seal 5";
         assert_eq!(describe_seal(&seal, true), said);
@@ -649,7 +650,13 @@ mod tests {
     fn conflicting_certificate_is_shown_with_its_consequence() {
         let (held, other) = (Hash([1; 32]), Hash([0xab; 32]));
         let said = |ruling| {
-            conflict_line(&ConflictStatus { index: 7, at: Timestamp(1), ruling, held, other })
+            conflict_line(&ConflictStatus {
+                index: SealIndex(7),
+                at: Timestamp(1),
+                ruling,
+                held,
+                other,
+            })
         };
         assert!(said(Ruling::Halts).ends_with("is certified for seal 7 too, our last one then"));
         assert!(said(Ruling::Older).starts_with(&other.short().to_string()));

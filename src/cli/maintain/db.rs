@@ -15,7 +15,7 @@ use hypernode_cli_support::text::progress::Progress;
 use hypernode_cli_support::text::table::Table;
 use hypernode_core::contract::tables;
 use hypernode_core::types::checkpoint::Checkpoint;
-use hypernode_core::types::clock::Height;
+use hypernode_core::types::clock::{Height, SealIndex};
 use hypernode_core::types::hash::Hash;
 use hypernode_node::archive::disks;
 use hypernode_node::archive::file::{export, import};
@@ -101,7 +101,7 @@ pub(crate) struct Import {
 struct Exported<'a> {
     file: &'a Path,
     bytes: u64,
-    seal: u64,
+    seal: SealIndex,
     height: Height,
     /// The topics of the key spaces that cannot be rebuilt from the export.
     missing_snapshots: &'a [String],
@@ -118,7 +118,7 @@ struct DatabaseReport {
     used_bytes: u64,
     free_bytes: u64,
     height: u64,
-    sealed_index: Option<u64>,
+    sealed_index: Option<SealIndex>,
     sealed_height: Option<u64>,
     closed_in_order: bool,
     damaged: bool,

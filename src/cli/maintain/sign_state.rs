@@ -14,7 +14,7 @@ use hypernode_cli_support::input::sign_state::{mark_waiting, sign_state_failure}
 use hypernode_cli_support::input::{file, secret};
 use hypernode_cli_support::text::output::{Output, print_stderr};
 use hypernode_core::report::signing::advice;
-use hypernode_core::types::clock::DAY_MS;
+use hypernode_core::types::clock::{DAY_MS, SealIndex};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::sign::{self, ProtectionState, SignRecord, UnprovenReason, VoteRecord};
 use hypernode_node::disk::file_permissions;
@@ -242,7 +242,7 @@ fn refuse_future_signatures(
     let is_taken = |ms| network.clock.at(now.plus(ms)).is_some_and(|at| !state.is_free(at.0, at.1));
 
     let why = match state.vote {
-        Some(VoteRecord { index, .. }) if index > seals_max => format!(
+        Some(VoteRecord { index, .. }) if index > SealIndex(seals_max) => format!(
             "it has a vote on seal {index}, and by this machine's clock the network is too young for so many seals"
         ),
         Some(VoteRecord { view, .. }) if view > IMPORTED_VIEW_MAX => {

@@ -19,7 +19,7 @@ use hypernode_core::coin::restarts::with_stored_restarts;
 use hypernode_core::contract::snapshot::Snapshot as ProgramSnapshot;
 use hypernode_core::retention::export::ExportError;
 use hypernode_core::retention::policy::Keep;
-use hypernode_core::types::clock::Height;
+use hypernode_core::types::clock::{Height, SealIndex};
 use hypernode_core::types::key::PublicKey;
 use hypernode_node::archive::error::ArchiveError;
 use hypernode_node::archive::loader::{ImportOutcome, RestoreTarget};
@@ -43,7 +43,7 @@ pub(crate) struct Node {
 /// The result of an import or a restore.
 #[derive(Serialize)]
 pub(crate) struct Filled {
-    seal: u64,
+    seal: SealIndex,
     height: Height,
     /// Below this height the database has only blocks with records.
     first_height: Height,
@@ -52,7 +52,7 @@ pub(crate) struct Filled {
     /// The topics of the key spaces that cannot be rebuilt until another member sends a snapshot.
     missing_snapshots: Vec<String>,
     /// The newest seal on which the key has voted, if the database lacks one before it.
-    voted_on: Option<u64>,
+    voted_on: Option<SealIndex>,
 }
 
 impl Node {

@@ -8,7 +8,7 @@ use hypernode_cli_support::exit::Exit;
 use hypernode_cli_support::global_options::GlobalOptions;
 use hypernode_cli_support::text::output::{Output, escape_path};
 use hypernode_core::rules::proof::{ProofError, Root};
-use hypernode_core::types::clock::words;
+use hypernode_core::types::clock::{SealIndex, words};
 use hypernode_core::types::key::Verifier;
 use hypernode_core::types::name::title;
 use hypernode_node::api_types::Verified;
@@ -97,6 +97,6 @@ impl Verify {
 }
 
 /// The index of the listed checkpoint from which a root starts, if it has one.
-fn listed_index(root: &Root) -> Option<u64> {
+fn listed_index(root: &Root) -> Option<SealIndex> {
     root.listed.as_ref().map(|(checkpoint, _)| checkpoint.index)
 }

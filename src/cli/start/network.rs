@@ -8,6 +8,7 @@ use hypernode_cli_support::error::{CommandError, CommandResult};
 use hypernode_cli_support::exit::Exit;
 use hypernode_cli_support::global_options::GlobalOptions;
 use hypernode_cli_support::text::output::Output;
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::{
     Constants, Founder, GenesisRules, LedgerReader, LedgerRules, Listed, Network as Definition,
@@ -122,7 +123,7 @@ struct NetworkReport<'a> {
 /// A checkpoint that the network file lists.
 #[derive(Serialize)]
 struct ListedRow {
-    index: u64,
+    index: SealIndex,
     round: u64,
     height: u64,
     block: String,

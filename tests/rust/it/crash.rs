@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use hypernode_core::contract::tables::{Batch, Table};
-use hypernode_core::types::clock::{Round, Slot};
+use hypernode_core::types::clock::{Round, SealIndex, Slot};
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::seal::Step;
@@ -35,7 +35,7 @@ fn vote(step: u32, byte: u8) -> SignRecord {
     let value = Hash([byte; 32]);
     let lock = Some(Lock { view: step, value });
     SignRecord::Vote(VoteRecord {
-        index: 1,
+        index: SealIndex(1),
         view: step,
         step: Step::Commit,
         value: Some(value),

@@ -17,7 +17,7 @@ use hypernode_core::contract::tables::{
     evidence_key, height_key, index_key, point_key, pool_key,
 };
 use hypernode_core::rules::sealed::Anchor;
-use hypernode_core::types::clock::{Round, Slot};
+use hypernode_core::types::clock::{Round, SealIndex, Slot};
 use hypernode_core::types::hash::{Hash, hash};
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::seal::{Quorum, Seal};
@@ -172,7 +172,7 @@ fn each_flipped_bit_is_found_or_harmless() {
     let mut whole = fs::read(&file).unwrap();
     let found = inspect(dir, Some(network), Depth::Records, &mut |_, _| {}).unwrap();
     assert_eq!(found.flaws.kept, []);
-    assert_eq!((found.height, found.sealed), (30, Some((6, 30))));
+    assert_eq!((found.height, found.sealed), (30, Some((SealIndex(6), 30))));
     // Leave out the preallocated zeros at the end.
     whole.truncate(usize::try_from(found.used_bytes).unwrap());
     disk::put_file(&file, &whole);

@@ -10,7 +10,7 @@ use std::process::{Command, Output, Stdio};
 use hypernode_core::contract::tables::{Batch, Table};
 use hypernode_core::finality::halt::{HaltReason, HaltRecord};
 use hypernode_core::types::checkpoint::{Checkpoint, Voter};
-use hypernode_core::types::clock::{Height, Round, Timestamp};
+use hypernode_core::types::clock::{Height, Round, SealIndex, Timestamp};
 use hypernode_core::types::codec;
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::key::{PublicKey, Signature};
@@ -54,7 +54,7 @@ fn good(dir: &Path, arguments: &[&str]) -> String {
 fn record() -> HaltRecord {
     let certificate = |byte| {
         let checkpoint = Checkpoint {
-            index: 7,
+            index: SealIndex(7),
             round: Round(3),
             height: Height(9),
             block: BlockHash(Hash([byte; 32])),

@@ -11,7 +11,7 @@ use hypernode_core::rules::state::{ChainState, Undo};
 use hypernode_core::rules::validity::Parent;
 use hypernode_core::types::block::Block;
 use hypernode_core::types::checkpoint::Registered;
-use hypernode_core::types::clock::{Round, Slot};
+use hypernode_core::types::clock::{Round, SealIndex, Slot};
 use hypernode_core::types::evidence::Evidence;
 use hypernode_core::types::header::{Header, SignedHeader};
 use hypernode_core::types::key::SecretKey;
@@ -119,7 +119,7 @@ impl<'a> History<'a> {
 
     fn seal_as(&mut self, renewed: Option<&[Registered]>) -> Rc<Anchor> {
         let state = self.builder.build(&self.sample.network, renewed);
-        let index = self.seals.len() as u64;
+        let index = SealIndex(self.seals.len() as u64);
         let checkpoint = state.checkpoint(index, self.parent.point.height, self.parent.point.hash);
         let anchor = Rc::new(Anchor::new(checkpoint, state));
         self.sample.plans.add(anchor.clone());

@@ -13,7 +13,7 @@ use std::path::Path;
 use std::process::Command;
 
 use hypernode_core::contract::tables::{Batch, Table};
-use hypernode_core::types::clock::{Round, Slot};
+use hypernode_core::types::clock::{Round, SealIndex, Slot};
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::rng::Rng;
@@ -86,7 +86,7 @@ fn vote(number: u32) -> SignRecord {
     let value = Hash([8; 32]);
     let lock = Some(Lock { view: number, value });
     let (view, step, value) = (number, Step::Commit, Some(value));
-    SignRecord::Vote(VoteRecord { index: 1, view, step, value, lock })
+    SignRecord::Vote(VoteRecord { index: SealIndex(1), view, step, value, lock })
 }
 
 /// A few values, small ones and some of several pages, written new, over others, or taken away.

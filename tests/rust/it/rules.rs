@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::rules::validity::{BlockContext, Parent};
 use hypernode_core::types::block::messages_root;
-use hypernode_core::types::clock::{Height, Round, Slot, Timestamp};
+use hypernode_core::types::clock::{Height, Round, SealIndex, Slot, Timestamp};
 use hypernode_core::types::codec;
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::hash::{BlockHash, Hash};
@@ -74,7 +74,7 @@ const HEADER_CASES: [HeaderCase; 16] = [
     ("too soon", |h| h.timestamp = Timestamp(in_slot(3, 0).0 - 1), Err(Refusal::Timestamp)),
     ("too late", |h| h.timestamp = in_slot(4, 0), Err(Refusal::Timestamp)),
     ("before the origin", |h| h.timestamp = Timestamp(0), Err(Refusal::Timestamp)),
-    ("a seal to come", |h| h.seal.index = 1, Err(Refusal::UnknownSeal)),
+    ("a seal to come", |h| h.seal.index = SealIndex(1), Err(Refusal::UnknownSeal)),
     ("another seal 0", |h| h.seal.checkpoint = any_hash("other"), Err(Refusal::Seal)),
 ];
 
@@ -142,7 +142,7 @@ fn first_block_before_first_round_and_parent_with_newer_seal_are_refused() {
 
     let sample = Sample::new(&WEIGHTS);
     let (mut parent, header) = child(&sample);
-    parent.seal.index = 1;
+    parent.seal.index = SealIndex(1);
     assert_eq!(check(&sample, &parent, header), Err(Refusal::Seal));
 }
 

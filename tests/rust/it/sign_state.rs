@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
-use hypernode_core::types::clock::{Round, Slot};
+use hypernode_core::types::clock::{Round, SealIndex, Slot};
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::network::Network;
@@ -112,7 +112,7 @@ fn block(slot: u32, byte: u8) -> SignRecord {
 fn vote(view: u32, byte: u8) -> SignRecord {
     let value = Some(Hash([byte; 32]));
     let lock = Some(Lock { view: 1, value: Hash([9; 32]) });
-    SignRecord::Vote(VoteRecord { index: 300, view, step: Step::Commit, value, lock })
+    SignRecord::Vote(VoteRecord { index: SealIndex(300), view, step: Step::Commit, value, lock })
 }
 
 #[test]
@@ -147,7 +147,13 @@ fn vote_after_many_quick_seals_is_imported() {
     let network = Network::parse(&network_text(&[1, 1], &[])).unwrap();
     // One seal a second since the origin, which is many in each round.
     let index = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() - network.clock.origin.0 / 1000;
-    let vote = VoteRecord { index, view: 0, step: Step::Commit, value: None, lock: None };
+    let vote = VoteRecord {
+        index: SealIndex(index),
+        view: 0,
+        step: Step::Commit,
+        value: None,
+        lock: None,
+    };
     node.guard().record(SignRecord::Vote(vote)).unwrap();
     let second = node.second(&folder.path().join("two"));
     assert_eq!(second.import(&node.good(&["export", "--retire"])), Some(0));

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use hypernode_core::types::clock::{Round, Slot};
+use hypernode_core::types::clock::{Round, SealIndex, Slot};
 use hypernode_core::types::codec;
 use hypernode_core::types::hash::{BlockHash, Hash, hash};
 use hypernode_core::types::key::PublicKey;
@@ -34,7 +34,7 @@ fn record(slot: u32, byte: u8) -> SignRecord {
 fn vote(view: u32, step: Step, byte: u8) -> SignRecord {
     let value = (byte != 0).then_some(Hash([byte; 32]));
     let lock = Some(Lock { view: 1, value: Hash([9; 32]) });
-    SignRecord::Vote(VoteRecord { index: 300, view, step, value, lock })
+    SignRecord::Vote(VoteRecord { index: SealIndex(300), view, step, value, lock })
 }
 
 /// A page of format 3, which did not know heartbeats, of round 300 slot 4.

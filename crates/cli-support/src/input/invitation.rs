@@ -60,6 +60,7 @@ fn no_invitation(why: &str) -> CommandError {
 
 #[cfg(test)]
 mod tests {
+    use hypernode_core::types::clock::SealIndex;
     use hypernode_core::types::hash::Hash;
     use hypernode_core::types::invitation::Voucher;
     use hypernode_core::types::key::Signature;
@@ -71,7 +72,7 @@ mod tests {
         let endpoint = |number| format!("203.0.113.{number}:65535").parse().unwrap();
         Invitation {
             network_id: Hash([0xa5; 32]),
-            seal: SealRef { index: u64::from(u32::MAX), checkpoint: Hash([0x5a; 32]) },
+            seal: SealRef { index: SealIndex(u32::MAX.into()), checkpoint: Hash([0x5a; 32]) },
             secret: [7; 16],
             voucher: Voucher {
                 inviter: [9; 4],

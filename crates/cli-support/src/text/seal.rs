@@ -53,6 +53,7 @@ pub fn describe_late_with_names(open: &OpenSeal, names: &[String]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use hypernode_core::types::clock::SealIndex;
     use hypernode_core::types::seal::Step;
 
     use super::*;
@@ -60,7 +61,7 @@ mod tests {
     #[test]
     fn late_seal_is_shown_with_needed_and_missing_votes() {
         let mut open = OpenSeal {
-            index: 7,
+            index: SealIndex(7),
             view: 2,
             step: Step::Prepare,
             open_ms: 48_000,

@@ -15,7 +15,7 @@ use hypernode_core::rules::state::ChainState;
 use hypernode_core::rules::validity::{IdentifiedTx, Parent, Rules};
 use hypernode_core::types::address::Address;
 use hypernode_core::types::block::{Block, genesis};
-use hypernode_core::types::clock::{Round, Slot, Timestamp};
+use hypernode_core::types::clock::{Round, SealIndex, Slot, Timestamp};
 use hypernode_core::types::codec;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::member_test::{Outcome, TestReport};
@@ -88,7 +88,8 @@ impl Day {
                 day.blocks.push(block);
             }
             let next = builder.build(network, None);
-            let checkpoint = next.checkpoint(round.0 + 1, parent.point.height, parent.point.hash);
+            let checkpoint =
+                next.checkpoint(SealIndex(round.0 + 1), parent.point.height, parent.point.hash);
             let certificate = coin.certify(checkpoint, &sealed.state.voters);
             day.seals.push(Seal { certificate, registry: None, voters: None });
             sealed = Rc::new(Anchor::new(checkpoint, next));
@@ -135,7 +136,7 @@ impl Day {
             }
             PeerMessage::WantSeals { request, after } => {
                 let fitting = SEALS_BYTES_MAX / codec::encode(&self.seals[0]).len() - 1;
-                let seals = self.seals[position(after)..].iter().take(fitting);
+                let seals = self.seals[position(after.0)..].iter().take(fitting);
                 PeerMessage::Seals { request, seals: seals.cloned().collect() }
             }
             _ => return None,

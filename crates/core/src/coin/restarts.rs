@@ -29,6 +29,7 @@ use crate::contract::pruned::{self, Floor};
 use crate::contract::tables::{self, DbView, Overlay, RowKind, Table};
 use crate::p2p::peers::{Peer, Peers};
 use crate::types::checkpoint::{Checkpoint, voters_digest};
+use crate::types::clock::SealIndex;
 use crate::types::hash::Hash;
 use crate::types::message::PeerMessage;
 use crate::types::message::restart::{Restart, RestartMessage, VoidedRestart};
@@ -50,7 +51,7 @@ pub(crate) struct Restarts {
     /// A checkpoint of `network`, and a restart that counts and contradicts it.
     contradiction: Option<[Checkpoint; 2]>,
     /// The index of the newest round seal that the chain has adopted.
-    adopted_index: u64,
+    adopted_index: SealIndex,
 }
 
 /// What a restart means to this node.
@@ -146,7 +147,7 @@ impl Restarts {
     }
 
     /// Notes the restarts that the chain has just passed, by adopting them or by a jump.
-    pub(crate) fn on_seal_adopted(&mut self, db: &mut Overlay, index: u64) {
+    pub(crate) fn on_seal_adopted(&mut self, db: &mut Overlay, index: SealIndex) {
         let passed = self.adopted_index + 1..=index;
         self.adopted_index = index;
 
@@ -385,7 +386,7 @@ impl Restarts {
             // assume that of a restart that counts.
             None => {
                 let is_pruned = checkpoint.index < Floor::of(db).seal;
-                pruned::get::<u64>(db, RowKind::AdoptedRestart, &id.0).is_some()
+                pruned::get::<SealIndex>(db, RowKind::AdoptedRestart, &id.0).is_some()
                     || is_pruned && standing == RestartStanding::Counts
             }
         };
@@ -407,7 +408,7 @@ impl Restarts {
             Err(_) if known.is_void() => {}
             Err(_) => {
                 let held = self.network.checkpoints.iter().map(|held| held.checkpoint);
-                let nearest = held.min_by_key(|held| held.index.abs_diff(new.index));
+                let nearest = held.min_by_key(|held| held.index.0.abs_diff(new.index.0));
                 self.contradiction = nearest.map(|held| [held, new]);
             }
         }
@@ -458,9 +459,9 @@ fn excludes(one: &Checkpoint, other: &Checkpoint) -> bool {
 }
 
 /// The index of the newest round seal that a database has adopted.
-fn newest_adopted_index(db: &dyn DbView) -> u64 {
+fn newest_adopted_index(db: &dyn DbView) -> SealIndex {
     let key = db.last(Table::States).and_then(|(key, _)| key.try_into().ok());
-    key.map_or(0, u64::from_be_bytes)
+    key.map_or(SealIndex::GENESIS, SealIndex::from_be_bytes)
 }
 
 /// Whether the network's trust list names a restart, or its keys have signed it.

@@ -8,7 +8,7 @@
 //! for some: the others get them first hand.
 
 use crate::contract::event::PeerId;
-use crate::types::clock::Monotonic;
+use crate::types::clock::{Monotonic, SealIndex};
 use crate::types::hash::hash;
 use crate::types::key::PublicKey;
 use crate::types::rng::Rng;
@@ -31,7 +31,7 @@ pub(crate) struct VoteGossip {
 
 impl VoteGossip {
     /// The seed need not be secret: an attacker who predicts our choices can only delay a vote.
-    pub(crate) fn new(index: u64, own: Option<PublicKey>) -> VoteGossip {
+    pub(crate) fn new(index: SealIndex, own: Option<PublicKey>) -> VoteGossip {
         let seed =
             hash("gossip", &[&index.to_be_bytes(), &own.map(|key| key.0).unwrap_or_default()]);
         VoteGossip {

@@ -43,6 +43,7 @@ use super::proposals::{Proposals, Proposed, VALUES_PER_VIEW_MAX, Verdict};
 use super::voter_votes::IndexedVote;
 use super::votes::{Added, Agreement, Votes};
 use crate::rules::quorum::Electorate;
+use crate::types::clock::SealIndex;
 use crate::types::hash::Hash;
 use crate::types::seal::Step;
 use crate::types::sign::{Lock, VoteRecord};
@@ -92,7 +93,7 @@ pub enum Output {
 /// One run of the consensus algorithm, which decides the seal of one index.
 #[derive(Debug, Clone)]
 pub struct Instance {
-    index: u64,
+    index: SealIndex,
     /// Our position among the voters, or `None` if we only observe.
     own_voter_index: Option<u16>,
     state: TendermintState,
@@ -112,7 +113,11 @@ pub fn timeout_ms(slot_ms: u64, view: u32) -> u64 {
 impl Instance {
     /// An instance before its start, in which we have signed nothing; `own_voter_index` is our
     /// position, or `None` for observers.
-    pub fn new(index: u64, electorate: Rc<Electorate>, own_voter_index: Option<u16>) -> Instance {
+    pub fn new(
+        index: SealIndex,
+        electorate: Rc<Electorate>,
+        own_voter_index: Option<u16>,
+    ) -> Instance {
         Instance {
             index,
             own_voter_index,

@@ -50,7 +50,7 @@ use crate::contract::status::RegistryMismatch;
 use crate::contract::tables::{self, DbView, Table};
 use crate::rules::quorum::Electorate;
 use crate::types::checkpoint::Checkpoint;
-use crate::types::clock::{Monotonic, Now, Timestamp};
+use crate::types::clock::{Monotonic, Now, SealIndex, Timestamp};
 use crate::types::hash::Hash;
 use crate::types::key::PublicKey;
 use crate::types::message::PeerMessage;
@@ -72,7 +72,7 @@ const VERDICT_AGE_MS_MAX: u64 = 100;
 
 /// One instance, from the adoption of the seal before until it is decided.
 pub(crate) struct OpenInstance {
-    pub index: u64,
+    pub index: SealIndex,
     /// The last vote in our sign state. If a correction changes it, the instance is reopened.
     pub signed: Option<VoteRecord>,
     pub electorate: Rc<Electorate>,

@@ -11,6 +11,7 @@
 use crate::contract::pruned;
 use crate::contract::tables::{self, DbView, Overlay, RowKind, Table};
 use crate::types::checkpoint::{Checkpoint, Registered};
+use crate::types::clock::SealIndex;
 use crate::types::hash::Hash;
 
 /// The most registries that are kept of one instance. Each takes up to half a megabyte.
@@ -54,18 +55,18 @@ pub(super) fn find(db: &dyn DbView, checkpoint: &Checkpoint) -> Option<Vec<Regis
 }
 
 /// Deletes the registries of the instances up to this index.
-pub(super) fn delete_up_to(db: &mut Overlay, index: u64) {
+pub(super) fn delete_up_to(db: &mut Overlay, index: SealIndex) {
     for key in keys_up_to(db, index) {
         delete(db, &key);
     }
 }
 
 /// The keys of the rows of the instances up to this index, the oldest first.
-fn keys_up_to(db: &dyn DbView, index: u64) -> Vec<Vec<u8>> {
+fn keys_up_to(db: &dyn DbView, index: SealIndex) -> Vec<Vec<u8>> {
     let rows = tables::entries(db, Table::OwnRecords, RowKind::Registry.key(&[]));
     let keys = rows.map_while(|(key, _)| Some(RowKind::Registry.strip_prefix(&key)?.to_vec()));
 
-    let end = index.saturating_add(1).to_be_bytes();
+    let end = index.next().to_be_bytes();
     keys.take_while(|key| key[..] < end[..]).filter(|key| key.len() == KEY_BYTES).collect()
 }
 
@@ -88,7 +89,7 @@ mod tests {
         let disk = Disk::default();
         let mut db = Overlay::new(&disk);
         let registry = |byte| vec![Registered::member(Address([byte; 25]), None, 1)];
-        let checkpoint = |byte| fixture::checkpoint(5, byte);
+        let checkpoint = |byte| fixture::checkpoint(SealIndex(5), byte);
         pruned::store_registry(&mut db, &Hash([0; 32]), &registry(0));
 
         for byte in 1..=20 {
@@ -96,7 +97,7 @@ mod tests {
             assert!(store(&mut db, &prepared, view, &registry(byte), Some(&quorum)));
             assert!(!store(&mut db, &prepared, view, &registry(byte), Some(&quorum)));
         }
-        delete_up_to(&mut db, 4);
+        delete_up_to(&mut db, SealIndex(4));
         let is_kept = |byte: &u8| find(&db, &checkpoint(*byte)) == Some(registry(*byte));
         assert_eq!(Vec::from_iter((1..=20).filter(is_kept)), [2, 14, 15, 16, 17, 18, 19, 20]);
 
@@ -107,7 +108,7 @@ mod tests {
         );
         drop(rows);
 
-        delete_up_to(&mut db, 5);
+        delete_up_to(&mut db, SealIndex(5));
         let left = pruned::rows::<Vec<Registered>>(&db, RowKind::Registry, &[]);
         assert_eq!(Vec::from_iter(left), [(vec![0; 32], registry(0))], "this row is not ours");
     }

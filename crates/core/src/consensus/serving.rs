@@ -13,7 +13,7 @@ use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::tables;
 use crate::types::checkpoint::Checkpoint;
-use crate::types::clock::Monotonic;
+use crate::types::clock::{Monotonic, SealIndex};
 use crate::types::key::PublicKey;
 use crate::types::message::compact::{
     CompactMessage, EqualVotes, PackedVotes, Positions, VotersTag,
@@ -25,7 +25,7 @@ use crate::types::seal::{Quorum, Step, has_position};
 pub(crate) struct VoteRequest<'a> {
     pub from: PeerId,
     pub key: Option<PublicKey>,
-    pub index: u64,
+    pub index: SealIndex,
     pub held: HeldVotes<'a>,
     /// Whether the peer can read packed votes.
     pub takes_packed: bool,
@@ -49,7 +49,7 @@ impl Consensus {
     }
 
     /// A peer that answers from its certificate shows the seal with this index.
-    pub(crate) fn on_peer_decided(&mut self, now: Monotonic, index: u64) {
+    pub(crate) fn on_peer_decided(&mut self, now: Monotonic, index: SealIndex) {
         if let Some(open) = &mut self.open
             && open.index == index
         {
@@ -151,13 +151,13 @@ mod tests {
 
     #[test]
     fn peer_gets_the_commits_of_a_certificate_that_it_lacks() {
-        let checkpoint = fixture::checkpoint(1, 7);
+        let checkpoint = fixture::checkpoint(SealIndex(1), 7);
         let signed = [0_u8, 1, 3, 9].map(|voter| (u16::from(voter), Signature([voter; 64])));
         let certificate = Quorum::new(checkpoint, 2, &signed);
         let request = VoteRequest {
             from: PeerId(5),
             key: None,
-            index: 1,
+            index: SealIndex(1),
             held: HeldVotes { view: 2, prepares: &[], commits: &[0b0000_0110] },
             takes_packed: true,
         };

@@ -23,6 +23,7 @@ use super::voter_votes::IndexedVote;
 use super::votes::Agreement;
 use crate::rules::quorum::Electorate;
 use crate::types::checkpoint::Voter;
+use crate::types::clock::SealIndex;
 use crate::types::hash::Hash;
 use crate::types::key::{PublicKey, Signature};
 use crate::types::seal::Step;
@@ -140,7 +141,7 @@ fn follow(instance: &mut Instance, rows: &[(&str, &str)]) {
 
 /// Runs a table with voters of these weights, and returns the instance.
 fn table_of(weights: &[u8], rows: &[(&str, &str)]) -> Instance {
-    let mut instance = Instance::new(7, electorate(weights), Some(0));
+    let mut instance = Instance::new(SealIndex(7), electorate(weights), Some(0));
     follow(&mut instance, rows);
     instance
 }
@@ -421,7 +422,7 @@ fn second_vote_in_same_step_is_reported_and_does_not_count() {
 
 #[test]
 fn observer_follows_the_voting_and_signs_nothing() {
-    let mut instance = Instance::new(7, electorate(&[1; 4]), None);
+    let mut instance = Instance::new(SealIndex(7), electorate(&[1; 4]), None);
     follow(
         &mut instance,
         &[

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use super::VoterInputs;
 use super::gathering::Gathering;
 use crate::contract::tables::DbView;
-use crate::types::clock::Monotonic;
+use crate::types::clock::{Monotonic, SealIndex};
 use crate::types::key::PublicKey;
 
 /// The short time-out is this many times the average time of a seal.
@@ -30,7 +30,7 @@ pub(crate) struct SealTiming {
     /// How long the deciding views of quick seals have lately taken. `None` before the first.
     average_seal_ms: Option<u64>,
     /// The index of the last instance that has ended here, and when it had started.
-    last_instance: Option<(u64, Monotonic)>,
+    last_instance: Option<(SealIndex, Monotonic)>,
     /// When the instance of the last proposer's block had started. The pace counts from then.
     last_block_started_at: Option<Monotonic>,
     /// The voters that have missed their turn as proposer, and have not voted since.
@@ -42,7 +42,12 @@ pub(crate) struct SealTiming {
 
 impl SealTiming {
     /// Records that an instance has ended. `took_ms` is given if it has decided a quick seal.
-    pub(crate) fn record_instance(&mut self, index: u64, started: Monotonic, took_ms: Option<u64>) {
+    pub(crate) fn record_instance(
+        &mut self,
+        index: SealIndex,
+        started: Monotonic,
+        took_ms: Option<u64>,
+    ) {
         self.last_instance = Some((index, started));
         if let Some(took_ms) = took_ms {
             let before = self.average_seal_ms.unwrap_or(took_ms);
@@ -120,12 +125,12 @@ mod tests {
     fn short_timeout_follows_recent_seals_between_its_floor_and_the_full_one() {
         let mut timing = SealTiming::default();
         assert_eq!(timing.short_timeout_ms(0, 833), 833, "nothing is measured yet");
-        timing.record_instance(1, Monotonic(0), Some(200));
+        timing.record_instance(SealIndex(1), Monotonic(0), Some(200));
         assert_eq!(timing.short_timeout_ms(0, 833), 600);
         assert_eq!(timing.short_timeout_ms(1, 1_666), 1_200);
-        timing.record_instance(2, Monotonic(0), Some(1_000));
+        timing.record_instance(SealIndex(2), Monotonic(0), Some(1_000));
         assert_eq!(timing.short_timeout_ms(0, 833), 833);
-        (3..40).for_each(|index| timing.record_instance(index, Monotonic(0), Some(5)));
+        (3..40).for_each(|index| timing.record_instance(SealIndex(index), Monotonic(0), Some(5)));
         assert_eq!(timing.short_timeout_ms(0, 833), SHORT_TIMEOUT_MS_MIN);
     }
 }

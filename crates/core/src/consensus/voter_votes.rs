@@ -14,6 +14,7 @@
 //! and all who are further behind follow them there (line 55).
 
 use crate::rules::quorum::Electorate;
+use crate::types::clock::SealIndex;
 use crate::types::hash::Hash;
 use crate::types::key::Signature;
 use crate::types::seal::{Step, Vote};
@@ -107,7 +108,7 @@ impl IndexedVote {
     }
 
     /// The vote as it is sent, with the key of its voter.
-    pub(crate) fn to_vote(self, index: u64, electorate: &Electorate) -> Option<Vote> {
+    pub(crate) fn to_vote(self, index: SealIndex, electorate: &Electorate) -> Option<Vote> {
         let IndexedVote { view, step, value, signature, .. } = self;
         let voter = electorate.voter(self.voter)?.public_key;
         Some(Vote { index, view, step, value, voter, signature })

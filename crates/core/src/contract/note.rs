@@ -6,7 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::rules::refusal::Refusal;
-use crate::types::clock::{Height, Round, Slot, Timestamp};
+use crate::types::clock::{Height, Round, SealIndex, Slot, Timestamp};
 use crate::types::endpoint::Endpoint;
 use crate::types::evidence::Offence;
 use crate::types::hash::TxId;
@@ -35,10 +35,10 @@ pub enum Note {
     SignatureRefused { asked: SignRecord },
     /// The voting on a seal has entered another view than the first, because the voters did not
     /// agree in the one before.
-    ViewEntered { index: u64, view: u32 },
+    ViewEntered { index: SealIndex, view: u32 },
     /// Voters have certified two checkpoints for this index, or one that the network file
     /// contradicts. Stated once for an index.
-    SealConflict { index: u64, ruling: Ruling },
+    SealConflict { index: SealIndex, ruling: Ruling },
     /// This seal and those after it do not count any more, although voters have certified them:
     /// they do not lead to the checkpoint that the network file lists.
     SealDiscarded { seal: SealRef },
@@ -52,7 +52,7 @@ pub enum Note {
     KeyElsewhere { signature: ForeignSignature },
     /// Something has happened that must never happen, such as two certificates for our last seal.
     /// The node neither forges nor votes until its operator has looked at it.
-    Halted { code: &'static str, index: u64 },
+    Halted { code: &'static str, index: SealIndex },
     /// A block is not valid on its chain.
     BlockRefused { point: Point, why: Refusal },
     /// Somebody has signed two blocks for one slot or two votes for one step, and we did not know
@@ -85,7 +85,7 @@ pub enum Note {
     /// The PoW ledger has rolled back this many blocks, and is at `height` now.
     LedgerRolledBack { height: u64, blocks: u32 },
     /// We have gone from the seal of the index `from` to this one, without the blocks between.
-    Jumped { from: u64, seal: SealRef, point: Point },
+    Jumped { from: SealIndex, seal: SealRef, point: Point },
     /// We do not jump to this seal, because a peer has proven another one that does not lead to it.
     JumpDisputed { seal: SealRef },
     /// The node has fetched all records that it had skipped when it jumped to a recent seal.

@@ -12,7 +12,7 @@ use super::tables::{self, DbView, Overlay, RowKind, StoredHeader, Table};
 use crate::rules::proof::SignedSeal;
 use crate::rules::sealed::Anchor;
 use crate::types::checkpoint::{Checkpoint, Registered};
-use crate::types::clock::{DAY_MS, Height, Round};
+use crate::types::clock::{DAY_MS, Height, Round, SealIndex};
 use crate::types::hash::Hash;
 use crate::types::key::PublicKey;
 use crate::types::message::restart::Restart;
@@ -24,7 +24,7 @@ use crate::types::point::Point;
 pub struct Floor {
     pub height: Height,
     /// The index from which on all seals are stored.
-    pub seal: u64,
+    pub seal: SealIndex,
     /// Whether the weight of the chain was taken from peers, and may differ from theirs.
     pub(crate) is_weight_borrowed: bool,
 }
@@ -35,8 +35,8 @@ pub(crate) struct PruneProgress {
     /// The height of the next block that pruning will examine.
     pub height: Height,
     /// The index of the last seal that pruning has examined. `link` is the last one that it kept.
-    pub seal: u64,
-    pub link: u64,
+    pub seal: SealIndex,
+    pub link: SealIndex,
 }
 
 /// The records that a node still has to fetch after it has jumped to a recent seal.
@@ -64,7 +64,7 @@ pub(crate) struct WriterFetchProgress {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct BackfillProgress {
     pub height: Height,
-    pub seal: u64,
+    pub seal: SealIndex,
 }
 
 impl MissingRecords {
@@ -230,9 +230,9 @@ pub(crate) fn header_at(db: &dyn DbView, height: Height) -> Option<StoredHeader>
 pub(crate) fn seal_and_registry(
     db: &dyn DbView,
     network: &Network,
-    index: u64,
+    index: SealIndex,
 ) -> Option<(Checkpoint, Vec<Registered>)> {
-    if index == 0 {
+    if index == SealIndex::GENESIS {
         let genesis = Anchor::genesis(network);
         return Some((genesis.checkpoint, genesis.state.registry.to_vec()));
     }
@@ -249,11 +249,11 @@ pub(crate) fn seal_and_registry(
 fn unpruned_seal_and_registry(
     db: &dyn DbView,
     network: &Network,
-    index: u64,
+    index: SealIndex,
 ) -> Option<(Checkpoint, Vec<Registered>)> {
     let stored = tables::seal(db, index)?;
     let registry = match stored.registry_at {
-        0 => Anchor::genesis(network).state.registry.to_vec(),
+        SealIndex::GENESIS => Anchor::genesis(network).state.registry.to_vec(),
         at => tables::seal(db, at)?.seal.registry?,
     };
     Some((*stored.checkpoint(), registry))

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::discovery::Mapping;
 use super::note::{ClockDistrust, MissReason, Ruling, miss_name};
-use crate::types::clock::{Height, Round, Slot, Timestamp};
+use crate::types::clock::{Height, Round, SealIndex, Slot, Timestamp};
 use crate::types::contact::Contact;
 use crate::types::endpoint::Endpoint;
 use crate::types::evidence::OffenceKind;
@@ -118,7 +118,7 @@ pub struct EvidenceStatus {
 /// Two checkpoints were certified for one index, or one that the network file contradicts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConflictStatus {
-    pub index: u64,
+    pub index: SealIndex,
     /// When this node saw the conflicting certificate.
     pub at: Timestamp,
     pub ruling: Ruling,
@@ -137,18 +137,18 @@ pub struct TipStatus {
     pub round: Option<Round>,
     pub slot: Option<Slot>,
     pub weight: u64,
-    pub seal: u64,
+    pub seal: SealIndex,
 }
 
 /// How far the chain is sealed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SealStatus {
     /// The newest seal whose certificate is here; 0 is genesis.
-    pub index: u64,
+    pub index: SealIndex,
     pub round: Round,
     pub height: Height,
     /// Index of the newest seal whose block is on our chain and whose state we have.
-    pub adopted: u64,
+    pub adopted: SealIndex,
     /// Rounds from the sealed one to the present one: 1 while all goes well, and 0 once the present
     /// one is sealed. Null before the network's origin.
     pub age_rounds: Option<u64>,
@@ -211,7 +211,7 @@ pub enum LedgerState {
 /// The voting on the next seal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OpenSeal {
-    pub index: u64,
+    pub index: SealIndex,
     pub view: u32,
     /// The last step that we did in this view, or `Propose` at its beginning.
     pub step: Step,
@@ -417,7 +417,7 @@ pub struct HaltStatus {
     pub message: String,
     pub at: Timestamp,
     /// The index of the seal that caused the halt.
-    pub index: u64,
+    pub index: SealIndex,
 }
 
 /// Says that this node needs an update, because members want a parameter that it does not know.
@@ -585,7 +585,7 @@ pub struct UpgradeStatus {
 /// The newest quick seal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuickSealStatus {
-    pub index: u64,
+    pub index: SealIndex,
     /// All blocks up to this height are final.
     pub height: Height,
     /// The time that its voters vouch for; null if they vouch for none.
@@ -608,7 +608,7 @@ pub enum FreshReadError {
 
 impl SealStatus {
     /// The index of the newest seal, be it a round seal or a quick one.
-    pub fn newest_index(&self) -> u64 {
+    pub fn newest_index(&self) -> SealIndex {
         self.quick.map_or(self.index, |quick| quick.index)
     }
 
@@ -633,7 +633,7 @@ impl UpgradeStatus {
 pub struct KeptStatus {
     /// All blocks from this height on are stored. Below it, only blocks with records are.
     pub first_height: Height,
-    pub first_seal: u64,
+    pub first_seal: SealIndex,
     /// For how long blocks are kept at present; null while none are pruned.
     pub keep_ms: Option<u64>,
     /// Whether old blocks are being deleted right now.

@@ -22,7 +22,7 @@ use crate::rules::sealed::STATE_BYTES_MAX;
 use crate::rules::state::Undo;
 use crate::types::block::BlockBody;
 use crate::types::checkpoint::{Checkpoint, Registered};
-use crate::types::clock::{Height, Round, Slot};
+use crate::types::clock::{Height, Round, SealIndex, Slot};
 use crate::types::codec;
 use crate::types::evidence::{Offence, OffenceKind};
 use crate::types::hash::{BlockHash, TxId};
@@ -278,9 +278,9 @@ pub struct StoredSeal {
     /// The seal. Its certificate has no signatures if we know it only from the network file.
     pub seal: Seal,
     /// The index of the newest seal up to this one that includes a registry, or 0 for genesis.
-    pub registry_at: u64,
+    pub registry_at: SealIndex,
     /// The index of the newest seal up to this one that includes the voters, or 0 for genesis.
-    pub voters_at: u64,
+    pub voters_at: SealIndex,
 }
 
 /// Whether this node forged a block in one of its slots, or why it did not.
@@ -312,7 +312,7 @@ pub fn height_key(height: Height) -> Vec<u8> {
 }
 
 /// Encodes the index of a seal as a key that sorts in numerical order.
-pub fn index_key(index: u64) -> Vec<u8> {
+pub fn index_key(index: SealIndex) -> Vec<u8> {
     index.to_be_bytes().to_vec()
 }
 
@@ -347,7 +347,7 @@ pub fn parse<T: Serialize + serde::de::DeserializeOwned>(bytes: &[u8]) -> Option
 pub fn evidence_key(offence: &Offence) -> Vec<u8> {
     let (kind, number) = match offence.kind {
         OffenceKind::Blocks { round } => (BLOCK_EVIDENCE_PREFIX, round.0),
-        OffenceKind::Votes { index } => (VOTE_EVIDENCE_PREFIX, index),
+        OffenceKind::Votes { index } => (VOTE_EVIDENCE_PREFIX, index.0),
     };
     let mut key = vec![kind];
     key.extend_from_slice(&number.to_be_bytes());
@@ -356,7 +356,7 @@ pub fn evidence_key(offence: &Offence) -> Vec<u8> {
 }
 
 /// The key of a conflicting certificate: kind ‖ index. It sorts after all other evidence.
-pub fn conflict_key(index: u64) -> Vec<u8> {
+pub fn conflict_key(index: SealIndex) -> Vec<u8> {
     let mut key = vec![CONFLICT_PREFIX];
     key.extend_from_slice(&index.to_be_bytes());
     key
@@ -418,28 +418,28 @@ pub fn body(db: &dyn DbView, point: &Point) -> Option<Vec<Tx>> {
 }
 
 /// A seal whose certificate we hold, or that the network file lists.
-pub fn seal(db: &dyn DbView, index: u64) -> Option<StoredSeal> {
+pub fn seal(db: &dyn DbView, index: SealIndex) -> Option<StoredSeal> {
     parse(&db.get(Table::Seals, &index_key(index))?)
 }
 
 /// The certificate of a seal, without decoding its lists.
-pub(crate) fn certificate(db: &dyn DbView, index: u64) -> Option<Quorum> {
+pub(crate) fn certificate(db: &dyn DbView, index: SealIndex) -> Option<Quorum> {
     codec::decode_start(&db.get(Table::Seals, &index_key(index))?).ok()
 }
 
 /// The checkpoint of a seal, without decoding its signatures and lists.
-pub(crate) fn checkpoint(db: &dyn DbView, index: u64) -> Option<Checkpoint> {
+pub(crate) fn checkpoint(db: &dyn DbView, index: SealIndex) -> Option<Checkpoint> {
     codec::decode_start(&db.get(Table::Seals, &index_key(index))?).ok()
 }
 
 /// The checkpoint of the first seal from an index on. Pruning leaves gaps.
-pub(crate) fn first_checkpoint_from(db: &dyn DbView, index: u64) -> Option<Checkpoint> {
+pub(crate) fn first_checkpoint_from(db: &dyn DbView, index: SealIndex) -> Option<Checkpoint> {
     codec::decode_start(&db.next(Table::Seals, &index_key(index))?.1).ok()
 }
 
 /// The registry as a seal had it, and the index of the seal that brought it. `None` while it was
 /// that of the founders.
-pub fn registry_at(db: &dyn DbView, index: u64) -> Option<(u64, Vec<Registered>)> {
+pub fn registry_at(db: &dyn DbView, index: SealIndex) -> Option<(SealIndex, Vec<Registered>)> {
     let at = seal(db, index)?.registry_at;
     Some((at, seal(db, at)?.seal.registry?))
 }
@@ -603,7 +603,10 @@ impl DbView for Overlay<'_> {
 }
 
 /// Iterates over the round seals from an index on, skipping the quick seals between them.
-pub(crate) fn round_seals(db: &dyn DbView, mut from: u64) -> impl Iterator<Item = StoredSeal> {
+pub(crate) fn round_seals(
+    db: &dyn DbView,
+    mut from: SealIndex,
+) -> impl Iterator<Item = StoredSeal> {
     std::iter::from_fn(move || {
         loop {
             let stored: StoredSeal = parse(&db.next(Table::Seals, &index_key(from))?.1)?;
@@ -612,16 +615,17 @@ pub(crate) fn round_seals(db: &dyn DbView, mut from: u64) -> impl Iterator<Item 
                 from = found.index.max(from).checked_add(1)?;
                 return Some(stored);
             }
-            from = end_of_quick_seals(db, found, u64::checked_add).max(from).checked_add(1)?;
+            from =
+                end_of_quick_seals(db, found, SealIndex::checked_add).max(from).checked_add(1)?;
         }
     })
 }
 
 /// The index of the last round seal at or before `index`. After pruning it may be any missing seal.
-pub fn round_seal_up_to(db: &dyn DbView, index: u64) -> u64 {
+pub fn round_seal_up_to(db: &dyn DbView, index: SealIndex) -> SealIndex {
     match checkpoint(db, index) {
         Some(found) if found.is_quick() => {
-            end_of_quick_seals(db, &found, u64::checked_sub).saturating_sub(1)
+            end_of_quick_seals(db, &found, SealIndex::checked_sub).previous()
         }
         _ => index,
     }
@@ -629,7 +633,11 @@ pub fn round_seal_up_to(db: &dyn DbView, index: u64) -> u64 {
 
 /// Finds the first or last index of the quick seals of one round. `go` gives the direction. There
 /// can be thousands of them, all consecutive, so this is an exponential search (§19).
-fn end_of_quick_seals(db: &dyn DbView, quick: &Checkpoint, go: fn(u64, u64) -> Option<u64>) -> u64 {
+fn end_of_quick_seals(
+    db: &dyn DbView,
+    quick: &Checkpoint,
+    go: fn(SealIndex, u64) -> Option<SealIndex>,
+) -> SealIndex {
     let mut end = quick.index;
     let mut step: u64 = 1;
     while step > 0 {

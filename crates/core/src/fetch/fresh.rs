@@ -18,7 +18,7 @@ use crate::contract::event_context::EventContext;
 use crate::p2p::peers::Peers;
 use crate::rules::quorum::Electorate;
 use crate::types::checkpoint::Checkpoint;
-use crate::types::clock::Monotonic;
+use crate::types::clock::{Monotonic, SealIndex};
 use crate::types::key::PublicKey;
 use crate::types::message::PeerMessage;
 use crate::types::message::space::SpaceMessage;
@@ -44,7 +44,7 @@ pub(crate) struct FreshReads {
     /// When the node polls next for its own sake. `None` unless it waits for a first confirmation.
     next_own_poll_at: Option<Monotonic>,
     /// The first seal that a quorum has confirmed as the newest since the start.
-    first_confirmed_index: Option<u64>,
+    first_confirmed_index: Option<SealIndex>,
     /// Whether the last event has brought the confirmation that the node waited for. The node acts
     /// on it in the next event, which is then due at once.
     has_news_for_node: bool,
@@ -52,20 +52,20 @@ pub(crate) struct FreshReads {
 
 struct ReadIndexPoll {
     reads: Vec<RequestId>,
-    committed_indices: BTreeMap<PublicKey, u64>,
+    committed_indices: BTreeMap<PublicKey, SealIndex>,
     /// When to evaluate the poll: at once after a new answer, otherwise at the deadline.
     due: Monotonic,
     deadline: Monotonic,
 }
 
 /// The highest index in which a key may have committed. `None` if its sign state may lack a vote.
-pub(crate) fn committed_index(signed: &SignState) -> Option<u64> {
+pub(crate) fn committed_index(signed: &SignState) -> Option<SealIndex> {
     if signed.protection != ProtectionState::Proven {
         return None;
     }
-    let Some(vote) = signed.vote else { return Some(0) };
+    let Some(vote) = signed.vote else { return Some(SealIndex::GENESIS) };
     // Whoever commits to a value locks it. Without a lock, the key has not done so in this index.
-    Some(if vote.lock.is_some() { vote.index } else { vote.index.saturating_sub(1) })
+    Some(if vote.lock.is_some() { vote.index } else { vote.index.previous() })
 }
 
 impl FreshReads {
@@ -79,7 +79,7 @@ impl FreshReads {
     }
 
     /// Records the committed index that a member reports, if it answers the open poll.
-    pub(crate) fn on_answer(&mut self, member: PublicKey, request: u32, index: u64) {
+    pub(crate) fn on_answer(&mut self, member: PublicKey, request: u32, index: SealIndex) {
         if request == self.last_request_number
             && let Some(open) = &mut self.open_poll
         {
@@ -100,7 +100,7 @@ impl FreshReads {
     }
 
     /// A seal that was the newest at some moment since the start, once a quorum has confirmed one.
-    pub(crate) fn first_confirmed_index(&self) -> Option<u64> {
+    pub(crate) fn first_confirmed_index(&self) -> Option<SealIndex> {
         self.first_confirmed_index
     }
 

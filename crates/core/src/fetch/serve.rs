@@ -9,6 +9,7 @@ use crate::contract::event_context::EventContext;
 use crate::contract::pruned::Floor;
 use crate::contract::tables::{self, DbView, Table};
 use crate::types::block::BODY_BYTES_MAX;
+use crate::types::clock::SealIndex;
 use crate::types::codec;
 use crate::types::message::{
     ANCESTORS_MAX, PeerMessage, SEALS_BYTES_MAX, SEALS_MAX, STATE_PART_BYTES,
@@ -24,11 +25,11 @@ const SEALS_ANSWER_OVERHEAD_BYTES: usize = 10;
 
 /// Seals after an index, as many as fit. The list ends before a seal that the network file lists
 /// and that nobody has certified: it proves nothing to others.
-pub(crate) fn send_seals(ctx: &mut EventContext, peer: PeerId, request: u32, after: u64) {
+pub(crate) fn send_seals(ctx: &mut EventContext, peer: PeerId, request: u32, after: SealIndex) {
     let mut seals: Vec<Seal> = Vec::new();
     let mut bytes = SEALS_ANSWER_OVERHEAD_BYTES;
     // Only isolated seals are kept below the floor, so we cannot tell which lists changed there.
-    let is_kept = after.saturating_add(1) >= Floor::of(&ctx.db).seal;
+    let is_kept = after.next() >= Floor::of(&ctx.db).seal;
     while is_kept && seals.len() < SEALS_MAX {
         let Some(index) = after.checked_add(1 + seals.len() as u64) else { break };
         let Some(mut stored) = tables::seal(&ctx.db, index) else { break };
@@ -63,7 +64,12 @@ fn strip_unchanged_member_lists(db: &dyn DbView, seal: &mut Seal) {
 }
 
 /// Answers with one part of the encoded state at a seal.
-pub(crate) fn state_part(db: &dyn DbView, request: u32, index: u64, part: u32) -> PeerMessage {
+pub(crate) fn state_part(
+    db: &dyn DbView,
+    request: u32,
+    index: SealIndex,
+    part: u32,
+) -> PeerMessage {
     let state = db.get(Table::States, &tables::index_key(index));
     let from = usize::try_from(part).unwrap_or(usize::MAX).saturating_mul(STATE_PART_BYTES);
     if let Some(state) = state.as_deref()

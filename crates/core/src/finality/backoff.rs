@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use crate::contract::event::PeerId;
-use crate::types::clock::Monotonic;
+use crate::types::clock::{Monotonic, SealIndex};
 
 /// The pause after a peer's first useless answer.
 const SHORT_PAUSE_MS: u64 = 250;
@@ -20,7 +20,7 @@ pub(crate) struct Backoff {
     paused_until: BTreeMap<PeerId, Monotonic>,
     /// Each peer's last pause for a useless answer since we got the seal `seal_index`.
     last_pause_ms: BTreeMap<PeerId, u64>,
-    seal_index: u64,
+    seal_index: SealIndex,
 }
 
 impl Backoff {
@@ -53,7 +53,7 @@ impl Backoff {
     }
 
     /// Ends the pauses that are over. `seal_index` says how far the fetcher has come.
-    pub(crate) fn expire(&mut self, now: Monotonic, seal_index: u64) {
+    pub(crate) fn expire(&mut self, now: Monotonic, seal_index: SealIndex) {
         self.paused_until.retain(|_, until| *until > now);
         if self.seal_index != seal_index {
             self.seal_index = seal_index;
@@ -74,7 +74,7 @@ mod tests {
     fn pause_doubles_until_a_new_seal_comes() {
         let mut backoff = Backoff::default();
         let pauses = [7, 7, 7, 7, 7, 8].map(|seal_index| {
-            backoff.expire(Monotonic(0), seal_index);
+            backoff.expire(Monotonic(0), SealIndex(seal_index));
             backoff.on_useless_answer(PeerId(1), Monotonic(0), 1_000);
             backoff.next_expiry().unwrap().0
         });

@@ -35,6 +35,7 @@ use crate::rules::quorum::{Electorate, QuorumError};
 use crate::rules::sealed::Anchor;
 use crate::types::block::genesis;
 use crate::types::checkpoint::{Checkpoint, Voter, registry_digest, voters_digest};
+use crate::types::clock::SealIndex;
 use crate::types::key::Verifier;
 use crate::types::network::{Listed, Network};
 use crate::types::seal::{Quorum, Seal, Step};
@@ -93,15 +94,15 @@ pub(crate) struct Certificates {
     /// Whether `last` is genesis or has a certificate. A listed checkpoint may have none.
     is_last_certified: bool,
     /// The index of the newest seal that brought a registry, or 0. At most `last.index`.
-    registry_seal_index: u64,
-    voters_seal_index: u64,
+    registry_seal_index: SealIndex,
+    voters_seal_index: SealIndex,
     /// The voters on the next seal.
     electorate: Rc<Electorate>,
     fetch: SealFetcher,
     /// Whether `find_contradiction` has compared what we hold now with the network file.
     has_checked_network_file: bool,
     /// The index of the last seal to fetch. Set only while fetching seals below the floor.
-    backfill_end_index: Option<u64>,
+    backfill_end_index: Option<SealIndex>,
 }
 
 /// How a seal relates to those that we hold, if its signatures are good.
@@ -165,10 +166,10 @@ impl Certificates {
         let state = Anchor::genesis(&network).state;
         let point = genesis(&network);
         Certificates {
-            last: state.checkpoint(0, point.height, point.hash),
+            last: state.checkpoint(SealIndex::GENESIS, point.height, point.hash),
             is_last_certified: true,
-            registry_seal_index: 0,
-            voters_seal_index: 0,
+            registry_seal_index: SealIndex::GENESIS,
+            voters_seal_index: SealIndex::GENESIS,
             electorate: Rc::new(Electorate::new(&state.voters)),
             fetch,
             has_checked_network_file: false,
@@ -204,7 +205,7 @@ impl Certificates {
     }
 
     /// The voters on the seal of an index. Empty if we lack the seal before it.
-    pub(crate) fn voters(&self, index: u64, db: &dyn DbView) -> Vec<Voter> {
+    pub(crate) fn voters(&self, index: SealIndex, db: &dyn DbView) -> Vec<Voter> {
         let electorate = self.electorate_of(index, db);
         electorate.map(|electorate| electorate.voters().to_vec()).unwrap_or_default()
     }
@@ -236,7 +237,7 @@ impl Certificates {
     fn classify(&self, seal: &Seal, db: &dyn DbView) -> Result<SealRelation, SealError> {
         let checkpoint = &seal.certificate.checkpoint;
         let next = self.last.index + 1;
-        if checkpoint.index == 0 {
+        if checkpoint.index == SealIndex::GENESIS {
             return Err(SealError::Order);
         }
         let highest_index = self.backfill_end_index.map_or(next, |end| next.min(end));
@@ -374,7 +375,7 @@ impl Certificates {
     }
 
     /// The checkpoint that we hold for an index.
-    fn stored_checkpoint(&self, index: u64, db: &dyn DbView) -> Option<Checkpoint> {
+    fn stored_checkpoint(&self, index: SealIndex, db: &dyn DbView) -> Option<Checkpoint> {
         if index == self.last.index {
             return Some(self.last);
         }
@@ -382,7 +383,7 @@ impl Certificates {
     }
 
     /// The voters on the seal of an index, up to the next one.
-    fn electorate_of(&self, index: u64, db: &dyn DbView) -> Option<Rc<Electorate>> {
+    fn electorate_of(&self, index: SealIndex, db: &dyn DbView) -> Option<Rc<Electorate>> {
         let before = index.checked_sub(1)?;
         if before == self.last.index {
             return Some(self.electorate.clone());
@@ -445,7 +446,7 @@ impl Certificates {
 
     /// The index of the newest listed checkpoint that we hold without a certificate, although there
     /// may be one.
-    fn newest_uncertified_index(&self, db: &dyn DbView) -> Option<u64> {
+    fn newest_uncertified_index(&self, db: &dyn DbView) -> Option<SealIndex> {
         self.network
             .checkpoints
             .iter()
@@ -470,8 +471,8 @@ impl Certificates {
         network: Rc<Network>,
         verifier: Verifier,
         db: &dyn DbView,
-        after: u64,
-        end: u64,
+        after: SealIndex,
+        end: SealIndex,
     ) -> Certificates {
         let fetch = SealFetcher::new(network.clock.slot_ms, BACKFILL_REQUEST_NUMBER_BASE);
         let mut older = Certificates::at_genesis(network, verifier, fetch);
@@ -502,10 +503,13 @@ fn can_precede(held: &Checkpoint, listed: &Checkpoint) -> bool {
 /// The voters that the seal of an index names for the next one; those of genesis are the founders.
 /// Seals bring voters only when these change, so they are read from the seal that brought them
 /// last. `None` for a seal that is not here.
-pub fn voters_after(db: &dyn DbView, network: &Network, index: u64) -> Option<Vec<Voter>> {
-    let brought_at = if index == 0 { 0 } else { tables::seal(db, index)?.voters_at };
+pub fn voters_after(db: &dyn DbView, network: &Network, index: SealIndex) -> Option<Vec<Voter>> {
+    let brought_at = match index {
+        SealIndex::GENESIS => SealIndex::GENESIS,
+        _ => tables::seal(db, index)?.voters_at,
+    };
     match brought_at {
-        0 => Some(Anchor::genesis(network).state.voters),
+        SealIndex::GENESIS => Some(Anchor::genesis(network).state.voters),
         at => tables::seal(db, at)?.seal.voters,
     }
 }

@@ -16,7 +16,7 @@ use crate::contract::note::Ruling;
 use crate::contract::status::ConflictStatus;
 use crate::contract::tables::{self, DbView, Table};
 use crate::types::checkpoint::Checkpoint;
-use crate::types::clock::Timestamp;
+use crate::types::clock::{SealIndex, Timestamp};
 use crate::types::seal::Quorum;
 
 /// This many certificates are kept, one for each index, of up to 258 KiB on disk. There can be any
@@ -38,7 +38,7 @@ pub struct ConflictingCertificate {
 /// Keeps conflicting certificates: on disk as a whole, in memory only what `status` shows of them.
 #[derive(Debug, Default)]
 pub(crate) struct ConflictKeeper {
-    kept: BTreeMap<u64, ConflictStatus>,
+    kept: BTreeMap<SealIndex, ConflictStatus>,
 }
 
 impl ConflictingCertificate {
@@ -58,7 +58,7 @@ impl ConflictKeeper {
     /// Reads the conflicts back from the database. A damaged record is skipped, since it proves
     /// nothing any more.
     pub(crate) fn open(db: &dyn DbView) -> ConflictKeeper {
-        let all = tables::entries(db, Table::Evidence, tables::conflict_key(0));
+        let all = tables::entries(db, Table::Evidence, tables::conflict_key(SealIndex::GENESIS));
         let parsed = all.filter_map(|(_, value)| tables::parse::<ConflictingCertificate>(&value));
         let status =
             parsed.map(|conflict| (conflict.certificate.checkpoint.index, conflict.status()));
@@ -108,7 +108,7 @@ mod tests {
     use crate::types::key::Signature;
     use crate::validator::evidence::EvidenceKeeper;
 
-    fn conflict(index: u64, byte: u8, voters: u16) -> ConflictingCertificate {
+    fn conflict(index: SealIndex, byte: u8, voters: u16) -> ConflictingCertificate {
         let checkpoint = fixture::checkpoint(index, byte);
         let votes: Vec<_> = (0..voters).map(|at| (at, Signature([9; 64]))).collect();
         let certificate = Quorum::new(checkpoint, 0, &votes);
@@ -131,17 +131,23 @@ mod tests {
     #[test]
     fn first_conflict_of_each_of_the_newest_indices_is_kept_over_restarts() {
         let (mut disk, mut keeper) = (Disk::default(), ConflictKeeper::default());
-        for index in 10..10 + STORED_CONFLICTS_MAX as u64 {
+        for index in (10..10 + STORED_CONFLICTS_MAX as u64).map(SealIndex) {
             assert!(keep(&mut keeper, &mut disk, &conflict(index, 1, 3)));
         }
-        assert!(!keep(&mut keeper, &mut disk, &conflict(12, 2, 3)), "the first of an index stays");
-        assert!(!keep(&mut keeper, &mut disk, &conflict(9, 1, 3)), "older than all that are kept");
-        assert!(keep(&mut keeper, &mut disk, &conflict(90, 1, 3)));
+        assert!(
+            !keep(&mut keeper, &mut disk, &conflict(SealIndex(12), 2, 3)),
+            "the first of an index stays"
+        );
+        assert!(
+            !keep(&mut keeper, &mut disk, &conflict(SealIndex(9), 1, 3)),
+            "older than all that are kept"
+        );
+        assert!(keep(&mut keeper, &mut disk, &conflict(SealIndex(90), 1, 3)));
         for keeper in [&keeper, &ConflictKeeper::open(&disk)] {
             let shown = keeper.list();
-            let indices: Vec<u64> = shown.iter().map(|it| it.index).collect();
-            assert_eq!(indices, [90, 17, 16, 15, 14, 13, 12, 11]);
-            assert_eq!(shown[6], conflict(12, 1, 3).status());
+            let indices: Vec<SealIndex> = shown.iter().map(|it| it.index).collect();
+            assert_eq!(indices, [90, 17, 16, 15, 14, 13, 12, 11].map(SealIndex));
+            assert_eq!(shown[6], conflict(SealIndex(12), 1, 3).status());
         }
         assert_eq!(disk.entries.len(), STORED_CONFLICTS_MAX);
         // Conflicts share a table with the evidence of double signatures.
@@ -152,9 +158,10 @@ mod tests {
     #[test]
     fn largest_certificate_fits_in_a_record() {
         let (mut disk, mut keeper) = (Disk::default(), ConflictKeeper::default());
-        let largest = conflict(7, 1, u16::try_from(REGISTRY_MAX).expect("few"));
+        let largest = conflict(SealIndex(7), 1, u16::try_from(REGISTRY_MAX).expect("few"));
         assert!(keep(&mut keeper, &mut disk, &largest));
-        let bytes = disk.get(Table::Evidence, &tables::conflict_key(7)).map(|value| value.len());
+        let bytes =
+            disk.get(Table::Evidence, &tables::conflict_key(SealIndex(7))).map(|value| value.len());
         assert!(bytes.is_some_and(|bytes| bytes < 264_000), "{bytes:?}");
         assert_eq!(ConflictKeeper::open(&disk).list(), [largest.status()]);
     }

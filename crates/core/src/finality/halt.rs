@@ -20,7 +20,7 @@ use crate::contract::status::HaltStatus;
 use crate::contract::tables::{self, Batch, DbView, Table};
 use crate::rules::refusal::Refusal;
 use crate::types::checkpoint::{Checkpoint, Voter};
-use crate::types::clock::Timestamp;
+use crate::types::clock::{SealIndex, Timestamp};
 use crate::types::hash::Hash;
 use crate::types::seal::Quorum;
 
@@ -129,7 +129,7 @@ impl HaltReason {
     }
 
     /// The index of the seal that the reason is about.
-    pub fn index(&self) -> u64 {
+    pub fn index(&self) -> SealIndex {
         self.disputed_checkpoint().index
     }
 
@@ -197,7 +197,7 @@ mod tests {
 
     fn certificate(byte: u8, voters: usize) -> Box<Quorum> {
         let checkpoint = Checkpoint {
-            index: 7,
+            index: SealIndex(7),
             round: Round(3),
             height: Height(9),
             block: BlockHash(Hash([byte; 32])),
@@ -254,7 +254,7 @@ mod tests {
         let voters = [Voter { public_key: PublicKey([5; 32]), weight: 2 }];
         let two = HaltReason::Certificates { held: certificate(1, 8), other: certificate(2, 8) };
         let notes = halt_and_persist(&mut halt, &mut disk, two.clone(), &voters);
-        assert_eq!(notes, [Note::Halted { code: "certificates", index: 7 }]);
+        assert_eq!(notes, [Note::Halted { code: "certificates", index: SealIndex(7) }]);
         let state = HaltReason::State { certificate: certificate(1, 8), ours: Hash([1; 32]) };
         assert_eq!(halt_and_persist(&mut halt, &mut disk, state, &voters), []);
 
@@ -262,7 +262,7 @@ mod tests {
         let record = halt.record().expect("it has halted");
         assert_eq!((&record.reason, record.voters.as_slice()), (&two, voters.as_slice()));
         let status = halt.status().expect("it has halted");
-        assert_eq!((status.code.as_str(), status.index), ("certificates", 7));
+        assert_eq!((status.code.as_str(), status.index), ("certificates", SealIndex(7)));
         disk.write(clear());
         assert!(Halt::open(&disk).is_ok_and(|halt| !halt.is_halted()));
         disk.entries.insert((Table::Halt, HALT_ROW_KEY.to_vec()), vec![1]);

@@ -8,6 +8,7 @@ use super::certificates::voters_after;
 use crate::contract::pruned;
 use crate::contract::tables::{self, DbView, RowKind, StoredSeal};
 use crate::rules::proof::{SignedSeal, Trusted};
+use crate::types::clock::SealIndex;
 use crate::types::network::Network;
 
 /// The most links in a row. A network needs many only if most of its members are replaced again and
@@ -19,36 +20,36 @@ const SKIPPED_SEALS_MAX: usize = 10;
 /// The search for an intermediate link. It halves the distance from the trusted seal on each miss.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SealBisection {
-    trusted_index: u64,
-    target_index: u64,
+    trusted_index: SealIndex,
+    target_index: SealIndex,
     distance_from_trusted: u64,
     skipped_seals: usize,
 }
 
 impl SealBisection {
-    pub(crate) fn new(trusted_index: u64, target_index: u64) -> SealBisection {
+    pub(crate) fn new(trusted_index: SealIndex, target_index: SealIndex) -> SealBisection {
         SealBisection {
             trusted_index,
             target_index,
-            distance_from_trusted: (target_index.saturating_sub(trusted_index) / 2).max(1),
+            distance_from_trusted: (target_index.since(trusted_index) / 2).max(1),
             skipped_seals: 0,
         }
     }
 
     /// The seal index from which to look for the next candidate link.
-    pub(crate) fn next_index(&self) -> u64 {
+    pub(crate) fn next_index(&self) -> SealIndex {
         self.trusted_index + self.distance_from_trusted
     }
 
     /// Moves on after the link at index `found` was unusable. False if no candidate is left.
-    pub(crate) fn try_next(&mut self, found: u64) -> bool {
+    pub(crate) fn try_next(&mut self, found: SealIndex) -> bool {
         if self.skipped_seals == 0 && self.distance_from_trusted > 1 {
             self.distance_from_trusted /= 2;
             return true;
         }
         // Try later seals: those just below a jump's seal may not connect to earlier ones.
         self.skipped_seals += 1;
-        self.distance_from_trusted = found.saturating_sub(self.trusted_index).saturating_add(1);
+        self.distance_from_trusted = found.since(self.trusted_index).saturating_add(1);
         found < self.target_index && self.skipped_seals <= SKIPPED_SEALS_MAX
     }
 }
@@ -59,7 +60,7 @@ pub(crate) fn find_links(
     db: &dyn DbView,
     network: &Network,
     mut trusted: Trusted,
-    newest: u64,
+    newest: SealIndex,
 ) -> Option<Vec<SignedSeal>> {
     let mut links = Vec::new();
     if trusted.checkpoint.index >= newest {
@@ -96,18 +97,22 @@ pub(crate) fn find_links(
 pub(crate) fn first_signed_seal_from(
     db: &dyn DbView,
     network: &Network,
-    from: u64,
+    from: SealIndex,
 ) -> Option<SignedSeal> {
     let kept = pruned::rows::<SignedSeal>(db, RowKind::Link, &from.to_be_bytes()).next();
     let kept = kept.map(|(_, link)| link);
-    let end = kept.as_ref().map_or(u64::MAX, SignedSeal::index);
+    let end = kept.as_ref().map_or(SealIndex::MAX, SignedSeal::index);
     let stored = tables::round_seals(db, from).take(SKIPPED_SEALS_MAX);
     let mut stored = stored.take_while(|stored| stored.checkpoint().index < end);
     stored.find_map(|stored| with_voters(db, network, stored)).or(kept)
 }
 
 /// The seal of an index with its voters, if it is certified and not pruned.
-pub(crate) fn signed_seal(db: &dyn DbView, network: &Network, index: u64) -> Option<SignedSeal> {
+pub(crate) fn signed_seal(
+    db: &dyn DbView,
+    network: &Network,
+    index: SealIndex,
+) -> Option<SignedSeal> {
     with_voters(db, network, tables::seal(db, index)?)
 }
 

@@ -16,7 +16,7 @@ use crate::rules::plan::Plans;
 use crate::rules::sealed::{Anchor, SealedState};
 use crate::rules::state::ChainState;
 use crate::types::checkpoint::Checkpoint;
-use crate::types::clock::{Height, Round, Slot, Timestamp};
+use crate::types::clock::{Height, Round, SealIndex, Slot, Timestamp};
 use crate::types::header::Header;
 use crate::types::network::Network;
 use crate::types::point::{Point, SealRef};
@@ -108,7 +108,7 @@ impl NewestSeals {
     }
 
     /// The certified seal after an index.
-    pub(crate) fn certified_after(&self, index: u64, db: &dyn DbView) -> Option<Checkpoint> {
+    pub(crate) fn certified_after(&self, index: SealIndex, db: &dyn DbView) -> Option<Checkpoint> {
         if index >= self.certified.index {
             return None;
         }
@@ -120,7 +120,7 @@ impl NewestSeals {
         let mut low = self.adopted.index;
         let mut high = self.certified.index + 1;
         // Heights ascend with the index.
-        while high - low > 1 {
+        while high.since(low) > 1 {
             let middle = low.midpoint(high);
             let seal = self.certified_after(middle - 1, db)?;
             match seal.height.cmp(&height) {
@@ -172,7 +172,7 @@ impl NewestSeals {
     }
 
     /// Forgets the states of the seals below an index, also in the database.
-    pub(crate) fn forget_states(&mut self, below: u64, db: &mut Overlay) {
+    pub(crate) fn forget_states(&mut self, below: SealIndex, db: &mut Overlay) {
         self.plans.retain_anchors_from(below);
         let end = tables::index_key(below);
         while let Some((key, _)) = db.next(Table::States, &[])

@@ -17,7 +17,7 @@ use crate::rules::decisions::{Choice, is_fresh};
 use crate::rules::refusal::Refusal;
 use crate::rules::sealed::{Anchor, SealedState};
 use crate::types::address::Address;
-use crate::types::clock::Round;
+use crate::types::clock::{Round, SealIndex};
 use crate::types::decision::BALLOT_MAX;
 use crate::types::decision::{Decision, is_ballot};
 use crate::types::key::PublicKey;
@@ -56,7 +56,7 @@ pub struct BallotKeeper {
     /// The round of our last ballot since the start. Blocks take only one for a round.
     last_sent_round: Option<Round>,
     /// Index of the seal with which the votes were compared last.
-    last_compared_seal_index: Option<u64>,
+    last_compared_seal_index: Option<SealIndex>,
     pub(crate) upgrade: UpgradeVotes,
     /// The admissions that cold keys ask for, each with the member that it replaces.
     pub(crate) key_replacements: Vec<(Address, Decision)>,
@@ -95,7 +95,7 @@ impl BallotKeeper {
         // The profile goes first: newcomers do not vote for it, and would soon outnumber the
         // founders.
         if network.profile.is_some()
-            && sealed.seal.index < FOUNDING_PERIOD_SEALS
+            && sealed.seal.index < SealIndex(FOUNDING_PERIOD_SEALS)
             && !upgrade.is_empty()
         {
             // Under rules 2, the seal that carries out the rest of the profile has room for one
@@ -367,7 +367,7 @@ mod tests {
         let keeper = BallotKeeper { ballot, upgrade, ..BallotKeeper::open(own, &Disk::default()) };
         let switch = Decision::Set(Profile::Friends.beat_rounds_setting(&network.clock));
         assert_eq!(keeper.full_ballot(&sealed, Round(0), &network), [switch]);
-        sealed.seal.index = FOUNDING_PERIOD_SEALS;
+        sealed.seal.index = SealIndex(FOUNDING_PERIOD_SEALS);
         assert_eq!(keeper.full_ballot(&sealed, Round(9), &network), [decision, switch]);
     }
 }

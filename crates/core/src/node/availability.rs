@@ -29,7 +29,7 @@ use crate::rules::quorum::exceeds_two_thirds;
 use crate::rules::registry::WEIGHT_MAX;
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
-use crate::types::clock::{Monotonic, Now, Round, Slot, Timestamp};
+use crate::types::clock::{Monotonic, Now, Round, SealIndex, Slot, Timestamp};
 use crate::types::contact::Contact;
 use crate::types::key::PublicKey;
 use crate::types::member_test::TestMessage;
@@ -59,7 +59,7 @@ pub(super) struct Availability {
 /// `report/health.rs` judges from this whether the node is stuck or on a fork of its own.
 pub(super) struct ChainProgress {
     /// Our tip, the index of our newest certificate, and whether we lack blocks.
-    chain_position: (Point, u64, bool),
+    chain_position: (Point, SealIndex, bool),
     /// When `chain_position` has last changed.
     pub(super) last_progress_at: Monotonic,
     /// Since when at most half of the connected masternodes on our dial list share our tip.

@@ -36,7 +36,7 @@ use crate::rules::plan::Plans;
 use crate::rules::refusal::Refusal;
 use crate::rules::sealed::Anchor;
 use crate::types::block::{BlockBody, messages_root};
-use crate::types::clock::{Monotonic, Now, Round};
+use crate::types::clock::{Monotonic, Now, Round, SealIndex};
 use crate::types::evidence::Evidence;
 use crate::types::hash::TxId;
 use crate::types::header::SignedHeader;
@@ -74,7 +74,7 @@ pub(super) struct Blocks {
     /// The tip that we last announced to peers.
     announced_tip: Point,
     /// The index of our newest certificate when we last announced our tip.
-    announced_seal_index: u64,
+    announced_seal_index: SealIndex,
     tip_announced_at: Monotonic,
     /// When the voters that have not been told of our tip get it.
     delayed_tip_at: Option<Monotonic>,
@@ -175,7 +175,7 @@ impl Blocks {
         true
     }
 
-    pub(super) fn set_contested_index(&mut self, index: Option<u64>) {
+    pub(super) fn set_contested_index(&mut self, index: Option<SealIndex>) {
         self.certificates.set_contested_index(index);
     }
 

@@ -24,7 +24,7 @@ use crate::contract::note::Ruling;
 use crate::p2p::peers::Peer;
 use crate::report::facts::Division;
 use crate::types::checkpoint::Checkpoint;
-use crate::types::clock::Now;
+use crate::types::clock::{Now, SealIndex};
 use crate::types::hash::Hash;
 use crate::types::key::PublicKey;
 use crate::types::message::restart::VoidedRestart;
@@ -138,7 +138,7 @@ impl Node {
     }
 
     /// The connected members that show another last seal than this node has, each with its index.
-    pub fn last_seals_of_others(&self) -> BTreeMap<PublicKey, u64> {
+    pub fn last_seals_of_others(&self) -> BTreeMap<PublicKey, SealIndex> {
         let members = self.members_on_other_chains();
         members.filter_map(|peer| Some((peer.key?, seal_index(peer)))).collect()
     }
@@ -189,8 +189,8 @@ impl Node {
             restarts.all().filter(|restart| restart.is_adopted && restart.checkpoint.index == ours);
         let disputed = unconfirmed.chain(self.halting_restart()).map(|restart| &restart.checkpoint);
         let disputed = disputed.chain(restarts.first_followed_void());
-        let shared = disputed.map(|checkpoint| checkpoint.index - 1).fold(ours, u64::min);
-        Some(theirs.saturating_sub(shared))
+        let shared = disputed.map(|checkpoint| checkpoint.index - 1).fold(ours, SealIndex::min);
+        Some(theirs.since(shared))
     }
 
     /// Whether the voters of our own restart have sealed on without it, so that our chain cannot win.
@@ -327,6 +327,6 @@ impl Node {
 }
 
 /// The index of the newest seal that a peer shows.
-fn seal_index(peer: &Peer) -> u64 {
-    peer.tip.map_or(0, |tip| tip.seal.index)
+fn seal_index(peer: &Peer) -> SealIndex {
+    peer.tip.map_or(SealIndex::GENESIS, |tip| tip.seal.index)
 }

@@ -11,7 +11,7 @@ use crate::contract::tables;
 use crate::fixture::{self, ChainBuilder, Disk};
 use crate::types::block::{Block, messages_root};
 use crate::types::checkpoint::Checkpoint;
-use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};
+use crate::types::clock::{Height, Monotonic, Now, Round, SealIndex, Slot, Timestamp};
 use crate::types::codec;
 use crate::types::hash::{BlockHash, Hash, TxId};
 use crate::types::key::Signature;
@@ -373,7 +373,7 @@ impl Fixture {
         let weight = [0, 5, 40, u64::MAX][self.rng.index(4)];
         let slot = Slot([0, 3, u32::MAX][self.rng.index(3)]);
         let round = Round([0, 8, u64::MAX][self.rng.index(3)]);
-        let index = [0, 1, 4, u64::MAX][self.rng.index(4)];
+        let index = SealIndex([0, 1, 4, u64::MAX][self.rng.index(4)]);
         let seal = SealRef { index, checkpoint: Hash([7; 32]) };
         Tip { point: self.point(), round, slot, weight, seal, forger: None }
     }
@@ -392,7 +392,7 @@ impl Fixture {
         match self.rng.below(8) {
             0 => checkpoint.height = Height(u64::MAX),
             1 => checkpoint.voters = Hash([1; 32]),
-            2 => checkpoint.index = u64::MAX,
+            2 => checkpoint.index = SealIndex::MAX,
             _ => is_corrupted = false,
         }
 
@@ -477,11 +477,11 @@ impl Fixture {
             21 => PeerMessage::Seals { request, seals: self.seals() },
             22 => {
                 let after = [0, 1, u64::MAX][self.rng.index(3)];
-                PeerMessage::WantSeals { request, after }
+                PeerMessage::WantSeals { request, after: SealIndex(after) }
             }
             23 => {
                 let (index, part) = (self.rng.below(3), [0, 1, u32::MAX][self.rng.index(3)]);
-                PeerMessage::WantState { request, index, part }
+                PeerMessage::WantState { request, index: SealIndex(index), part }
             }
             _ => match self.rng.below(2) {
                 0 => PeerMessage::Gone { request },
@@ -514,7 +514,7 @@ fn node_survives_any_messages_in_any_order() {
         test.node = open(&test.builder, &test.disk, test.now());
         assert_eq!(*test.node.replica.chain().tip(), last, "seed {seed}");
         grown += last.point.height.0;
-        sealed += test.node.replica.chain().sealed().seal.index;
+        sealed += test.node.replica.chain().sealed().seal.index.0;
     }
     if is_full {
         assert!(grown > 25 && sealed > 0, "chains grow meanwhile: {grown} blocks, {sealed} seals");

@@ -189,11 +189,13 @@ mod tests {
     use super::*;
     use crate::contract::tables::{Overlay, Table, entries, index_key};
     use crate::fixture::Disk;
+    use crate::types::clock::SealIndex;
 
     /// A short request can cause thousands of reads, so its size says nothing about its cost.
     #[test]
     fn answer_costs_what_was_read_for_it() {
-        let rows = (0..2_000_u64).map(|index| ((Table::Seals, index_key(index)), vec![0; 100]));
+        let rows =
+            (0..2_000_u64).map(|index| ((Table::Seals, index_key(SealIndex(index))), vec![0; 100]));
         let disk = Disk { entries: rows.collect(), ..Disk::default() };
         let db = Overlay::new(&disk);
         let cost_of = |count: usize| {

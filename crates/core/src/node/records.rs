@@ -17,7 +17,7 @@ use crate::records::own_records::{self, OwnRecords};
 use crate::records::recovery::Recovery;
 use crate::rules::beats::Beats;
 use crate::rules::written::record_number;
-use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};
+use crate::types::clock::{Height, Monotonic, Now, Round, SealIndex, Slot, Timestamp};
 use crate::types::key::PublicKey;
 use crate::types::message::PeerMessage;
 use crate::types::message::past::OldBlock;
@@ -34,7 +34,7 @@ pub(super) struct Records {
     own_records: OwnRecords,
     recovery: Recovery,
     /// The index of our newest certificate at the start.
-    index_at_start: u64,
+    index_at_start: SealIndex,
     /// Whether our last vote rests on blocks or seals that the database lacked at the start. The
     /// first event resets it.
     is_older_than_last_vote: bool,

@@ -23,7 +23,7 @@ use crate::rules::beacon::commitment_to;
 use crate::rules::beats::Beats;
 use crate::rules::heard::heartbeat_tag;
 use crate::types::checkpoint::Checkpoint;
-use crate::types::clock::{Monotonic, Now, Round, Timestamp};
+use crate::types::clock::{Monotonic, Now, Round, SealIndex, Timestamp};
 use crate::types::evidence::Evidence;
 use crate::types::message::{ByeReason, PeerMessage};
 use crate::types::point::Point;
@@ -62,7 +62,7 @@ pub(super) struct Signing {
     earning: Earning,
     /// The index of the seal after which our operator allows one block without peers
     /// (`Request::ForgeAlone`).
-    may_forge_alone_after_seal: Option<u64>,
+    may_forge_alone_after_seal: Option<SealIndex>,
 }
 
 impl Signing {
@@ -210,7 +210,7 @@ impl Signing {
         }
         let last_vote = self.sign_state.vote?;
         let open_index = replica.chain().seals().adopted().index + 1;
-        (last_vote.index > open_index).then(|| last_vote.index - open_index)
+        (last_vote.index > open_index).then(|| last_vote.index.since(open_index))
     }
 
     /// Whether our sign state would let us vote on the next seal of our chain.
@@ -606,7 +606,7 @@ impl Signing {
     /// Passes each new certificate on to the chain, looks for our own vote in it, and reports it.
     pub(super) fn apply_certificates(&mut self, ctx: &mut EventContext, replica: &mut Replica) {
         let first = replica.blocks.chain().certified_index() + 1;
-        for index in first..=replica.blocks.certificates().last().index {
+        for index in first.through(replica.blocks.certificates().last().index) {
             let Some(certificate) = replica.blocks.certify(index, &ctx.db) else { break };
             self.find_own_vote_in_certificate(ctx, replica, &certificate);
             self.consensus.delete_prepared(&mut ctx.db, index);
@@ -631,7 +631,7 @@ impl Signing {
         &mut self,
         ctx: &mut EventContext,
         replica: &Replica,
-        confirmed_index: Option<u64>,
+        confirmed_index: Option<SealIndex>,
     ) {
         if self.double_sign.take_needs_vote_scan() {
             self.find_own_votes_in_database(ctx, replica);
@@ -645,7 +645,7 @@ impl Signing {
             distrust: self.timekeeper.distrust(),
             can_hear_peers: replica.peers.is_connected_to_members() || is_vote_needed,
             has_substitute: replica.peers.has_substitute(),
-            sealed_round: (checkpoint.index > 0).then_some(checkpoint.round),
+            sealed_round: (checkpoint.index > SealIndex::GENESIS).then_some(checkpoint.round),
             is_behind: replica.chain().is_behind(),
             newcomer: self.newcomer_seal(replica, ctx.now, confirmed_index),
         };
@@ -660,7 +660,7 @@ impl Signing {
         // beats. Every round counts as one if a restored node hears all members. The same holds
         // before the first seal: no founder is idle then, and if all of them start late, they would
         // otherwise all wait for the next beat.
-        let is_unsealed = replica.chain().sealed().seal.index == 0;
+        let is_unsealed = replica.chain().sealed().seal.index == SealIndex::GENESIS;
         let beats = if hears_all || is_unsealed {
             Beats::ALWAYS
         } else {
@@ -673,7 +673,7 @@ impl Signing {
         // behind cannot tell whether the rules have changed by a later one.
         let is_unguarded = replica.chain().rule_set().allows_double_proposals();
         let open_index = replica.chain().seals().adopted().index + 1;
-        let last_guarded = if is_unguarded { 0 } else { open_index };
+        let last_guarded = if is_unguarded { SealIndex::GENESIS } else { open_index };
         self.double_sign.set_last_seal_with_guarded_proposals(last_guarded);
 
         self.double_sign.tick(ctx, &inputs, &mut self.sign_state);
@@ -693,7 +693,7 @@ impl Signing {
         &self,
         replica: &Replica,
         now: Now,
-        confirmed_index: Option<u64>,
+        confirmed_index: Option<SealIndex>,
     ) -> Option<NewcomerSeal> {
         if !self.sign_state.is_new_and_empty() {
             return None;

@@ -21,7 +21,7 @@ use crate::contract::discovery::DialError;
 use crate::contract::event::{Input, Output, PeerId};
 use crate::contract::note::Note;
 use crate::fixture::{self, Disk};
-use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};
+use crate::types::clock::{Height, Monotonic, Now, Round, SealIndex, Slot, Timestamp};
 use crate::types::endpoint::Endpoint;
 use crate::types::hash::{BlockHash, Hash, hash};
 use crate::types::header::SignedHeader;
@@ -52,11 +52,11 @@ struct World {
     /// The point at which node 0 will crash.
     death: Option<Death>,
     /// The values of the votes that either node has sent, by voter, seal index, view and step.
-    voted: BTreeMap<(PublicKey, u64, u32, Step), BTreeSet<Option<Hash>>>,
+    voted: BTreeMap<(PublicKey, SealIndex, u32, Step), BTreeSet<Option<Hash>>>,
     /// The blocks that node 1 has reported as stored.
     stored: Vec<BlockHash>,
     /// The seal index and view of each `ViewEntered` that node 0 has reported.
-    entered: Vec<(u64, u32)>,
+    entered: Vec<(SealIndex, u32)>,
 }
 
 /// A planned crash: in the event of the node's `vote`-th vote from now, after `outputs` outputs.

@@ -11,7 +11,7 @@ use crate::contract::event_context::EventContext;
 use crate::contract::tables::DbView;
 use crate::p2p::peers::{Peer, Peers};
 use crate::report::facts::TrustFacts;
-use crate::types::clock::Now;
+use crate::types::clock::{Now, SealIndex};
 use crate::types::host_port::HostPort;
 use crate::types::message::restart::{Restart, RestartMessage};
 use crate::types::message::trust::{TrustMessage, TrustSummary};
@@ -54,7 +54,7 @@ impl Trust {
         self.lists.rival().is_some()
     }
 
-    pub(super) fn on_seal_adopted(&mut self, ctx: &mut EventContext, index: u64) {
+    pub(super) fn on_seal_adopted(&mut self, ctx: &mut EventContext, index: SealIndex) {
         self.restarts.on_seal_adopted(&mut ctx.db, index);
     }
 

@@ -18,7 +18,7 @@ use crate::contract::tables::{self, DbView, DutyRecord, Table};
 use crate::homes::line::HomeLine;
 use crate::report::turns::{PastTurn, TurnOutcome};
 use crate::types::address::Address;
-use crate::types::clock::{DAY_MS, Height, Round, Slot, Timestamp};
+use crate::types::clock::{DAY_MS, Height, Round, SealIndex, Slot, Timestamp};
 use crate::types::header::SignedHeader;
 use crate::types::point::Point;
 
@@ -280,7 +280,7 @@ fn was_chain_full(replica: &Replica, db: &dyn DbView, at: Place) -> bool {
 
 fn first_unsealed_round(replica: &Replica) -> Round {
     let seal = &replica.chain().sealed().checkpoint;
-    if seal.index == 0 { replica.network.first_round } else { seal.round.next() }
+    if seal.index == SealIndex::GENESIS { replica.network.first_round } else { seal.round.next() }
 }
 
 fn record_at(db: &dyn DbView, (round, slot): Place) -> Option<DutyRecord> {

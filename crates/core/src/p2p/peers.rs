@@ -37,7 +37,7 @@ use crate::rules::names::Names;
 use crate::rules::plan::{Plan, is_on_dial_list};
 use crate::rules::sealed::{Anchor, SealedState};
 use crate::types::address::Address;
-use crate::types::clock::{Monotonic, Now};
+use crate::types::clock::{Monotonic, Now, SealIndex};
 use crate::types::endpoint::{Endpoint, Family};
 use crate::types::hash::Hash;
 use crate::types::key::{PublicKey, SecretKey, Verifier};
@@ -196,7 +196,7 @@ impl Peers {
     /// have lately asked us for votes, and all members if we lack a connection to a voter ourselves.
     pub(crate) fn members_out_of_reach(
         &self,
-        index: u64,
+        index: SealIndex,
         voter_count: usize,
     ) -> impl Iterator<Item = &Peer> {
         let reaches_all = self.masternodes().count() + 1 >= voter_count;
@@ -204,7 +204,7 @@ impl Peers {
             !reaches_all
                 || peer
                     .asked_for_votes_on_seal
-                    .is_some_and(|asked| index <= asked.saturating_add(VOTE_REQUEST_MEMORY_SEALS))
+                    .is_some_and(|asked| index <= asked.plus(VOTE_REQUEST_MEMORY_SEALS))
         })
     }
 

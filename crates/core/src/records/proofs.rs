@@ -8,7 +8,7 @@ use crate::finality::links;
 use crate::rules::proof::{Membership, Proof, Root, Trusted};
 use crate::types::block::message_leaf;
 use crate::types::checkpoint::{Checkpoint, Registered};
-use crate::types::clock::Height;
+use crate::types::clock::{Height, SealIndex};
 use crate::types::hash::{Hash, TxId};
 use crate::types::key::PublicKey;
 use crate::types::merkle::Inclusion;
@@ -53,9 +53,9 @@ pub fn prove(
 pub(crate) fn first_seal_covering(
     db: &dyn DbView,
     height: Height,
-    last: u64,
+    last: SealIndex,
 ) -> Option<Checkpoint> {
-    let mut low: u64 = 1;
+    let mut low = SealIndex(1);
     let mut high = last;
     while low < high {
         let middle = low.midpoint(high);

@@ -12,7 +12,7 @@ use super::ages::SEAL_OVERDUE_ROUNDS;
 use super::health::{Health, Reason};
 use crate::contract::note::ClockDistrust;
 use crate::contract::status::Status;
-use crate::types::clock::{Clock, Round, Slot, Timestamp, time_and_wait};
+use crate::types::clock::{Clock, Round, SealIndex, Slot, Timestamp, time_and_wait};
 
 /// A voter may miss one seal, for example because the others were quicker. It must vote on the next.
 const SEALS_FOR_FIRST_VOTE: u64 = 2;
@@ -36,7 +36,8 @@ impl Calendar {
         }
 
         // A node that has taken part knows that the network runs, whatever its clock says.
-        let has_taken_part = status.seal.index > 0 || status.sign_state.block.is_some();
+        let has_taken_part =
+            status.seal.index > SealIndex::GENESIS || status.sign_state.block.is_some();
         let text = match status.clock.distrust? {
             ClockDistrust::BeforeOrigin if status.clock.synchronised && !has_taken_part => {
                 format!("the network begins at {}", time_and_wait(self.clock.origin, status.time))

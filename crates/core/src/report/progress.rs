@@ -7,7 +7,7 @@ use super::trust::KEEPERS_ADVICE;
 use super::{connections, joining};
 use crate::contract::status::{OpenSeal, Status};
 use crate::homes::line::LineState;
-use crate::types::clock::{DAY_MS, words};
+use crate::types::clock::{DAY_MS, SealIndex, words};
 use crate::types::name::title;
 
 /// Peers may have a different tip for this many slots before we report it. Blocks take time to
@@ -296,7 +296,7 @@ fn describe_blocks(facts: &Facts) -> &'static str {
 /// standstill.
 fn check_first_seal(facts: &Facts) -> Option<Reason> {
     let status = &facts.status;
-    if status.seal.index > 0 {
+    if status.seal.index > SealIndex::GENESIS {
         return None;
     }
     if let Some(calendar) = facts.calendar

@@ -6,7 +6,7 @@ use super::held_back::is_software_outdated;
 use super::trust::KEEPERS_ADVICE;
 use crate::contract::note::ClockDistrust;
 use crate::contract::status::Status;
-use crate::types::clock::words;
+use crate::types::clock::{SealIndex, words};
 use crate::types::sign::UnprovenReason;
 
 const NO_TIME_SERVER: &str = "no time server has answered. Let UDP port 123 through your router, \
@@ -117,7 +117,7 @@ pub(super) fn check_sign_state(status: &Status) -> Option<Reason> {
                 words(rounds.saturating_mul(status.round_ms))
             )
         }
-        None if status.seal.index > 0
+        None if status.seal.index > SealIndex::GENESIS
             && status.beats.is_some_and(|beats| beats.beat_rounds > 1) =>
         {
             "through the next beat, once it has peers and the newest seal".to_owned()

@@ -23,7 +23,7 @@ use crate::p2p::peers::{Lottery, Peer, Peers, answer_ms};
 use crate::records::index::RecordIndex;
 use crate::rules::sealed::Anchor;
 use crate::types::checkpoint::Checkpoint;
-use crate::types::clock::{Height, Monotonic};
+use crate::types::clock::{Height, Monotonic, SealIndex};
 use crate::types::hash::Hash;
 use crate::types::key::PublicKey;
 use crate::types::merkle::Inclusion;
@@ -144,21 +144,21 @@ impl Backfill {
     pub(crate) fn status(&self) -> (Option<Fetching>, Option<Fetching>) {
         let records = self.missing_records.as_ref().map(MissingRecords::progress);
         let blocks = self.archive_progress.map(|(filled, floor)| Fetching {
-            have: filled.height.0 + filled.seal,
-            all: floor.height.0 + floor.seal,
+            have: filled.height.0 + filled.seal.0,
+            all: floor.height.0 + floor.seal.0,
         });
         (records, blocks)
     }
 
     /// The seals that an archive node still lacks once it has all blocks: those after the first
     /// index, up to the second.
-    pub(crate) fn missing_seals(&self) -> Option<(u64, u64)> {
+    pub(crate) fn missing_seals(&self) -> Option<(SealIndex, SealIndex)> {
         let (filled, floor) = self.archive_progress?;
         (filled.height >= floor.height).then_some((filled.seal, floor.seal))
     }
 
     /// Records that the old seals up to `index` are stored. True if that completes the history.
-    pub(crate) fn on_seals_stored(&mut self, db: &mut Overlay, index: u64) -> bool {
+    pub(crate) fn on_seals_stored(&mut self, db: &mut Overlay, index: SealIndex) -> bool {
         let Some((filled, floor)) = &mut self.archive_progress else { return false };
         if filled.seal == index && index < floor.seal {
             return false;
@@ -169,7 +169,12 @@ impl Backfill {
             pruned::put(db, RowKind::BackfillProgress, &[], filled);
             return false;
         }
-        pruned::put(db, RowKind::Floor, &[], &Floor { height: Height(0), seal: 0, ..*floor });
+        pruned::put(
+            db,
+            RowKind::Floor,
+            &[],
+            &Floor { height: Height(0), seal: SealIndex::GENESIS, ..*floor },
+        );
         db.delete(Table::OwnRecords, RowKind::BackfillProgress.key(&[]));
         self.archive_progress = None;
         true

@@ -15,7 +15,7 @@ use crate::rules::quorum::Electorate;
 use crate::rules::sealed::{Anchor, SealedState};
 use crate::types::block::genesis;
 use crate::types::checkpoint::Checkpoint;
-use crate::types::clock::Height;
+use crate::types::clock::{Height, SealIndex};
 use crate::types::header::SignedHeader;
 use crate::types::key::Verifier;
 use crate::types::message::past::{Base, OldBlock, SEALS_PER_BASE_MAX};
@@ -51,7 +51,7 @@ pub(crate) fn read_base(db: &dyn DbView, network: &Network, seal: &Checkpoint) -
     headers.reverse();
 
     let anchor = match anchor_index {
-        0 => Anchor::genesis(network).checkpoint,
+        SealIndex::GENESIS => Anchor::genesis(network).checkpoint,
         index => *tables::seal(db, index)?.checkpoint(),
     };
 
@@ -172,7 +172,7 @@ impl PendingSyncBase {
         }
 
         let mut states = Vec::new();
-        if base.anchor.index == 0 {
+        if base.anchor.index == SealIndex::GENESIS {
             states.push(Anchor::genesis(network).state);
         }
         Some(PendingSyncBase { base, states, verified_certificates: 0, verified_signatures: 0 })
@@ -243,7 +243,7 @@ impl PendingSyncBase {
     }
 
     /// Whether the base's checkpoints equal our stored seals, up to the index `up_to`.
-    pub(crate) fn matches_stored_seals(&self, db: &dyn DbView, up_to: u64) -> bool {
+    pub(crate) fn matches_stored_seals(&self, db: &dyn DbView, up_to: SealIndex) -> bool {
         let mut shared = self.base.checkpoints().filter(|checkpoint| checkpoint.index <= up_to);
         shared.all(|checkpoint| {
             tables::seal(db, checkpoint.index).is_none_or(|held| held.checkpoint() == checkpoint)
@@ -267,7 +267,7 @@ impl PendingSyncBase {
         for (certificate, state) in certificates.zip(states) {
             let Checkpoint { index, round, .. } = certificate.checkpoint;
             // Genesis follows from the network file, and is not stored.
-            if index == 0 {
+            if index == SealIndex::GENESIS {
                 continue;
             }
 
@@ -277,7 +277,7 @@ impl PendingSyncBase {
             }
             let registry = Some(state.registry.to_vec());
             let voters = Some(state.voters.clone());
-            let genesis = (index == 1).then_some(anchor);
+            let genesis = (index == SealIndex(1)).then_some(anchor);
             store_seal(db, Seal { certificate, registry, voters }, genesis);
         }
 
@@ -311,7 +311,9 @@ pub(crate) fn store_seal(db: &mut Overlay, mut seal: Seal, genesis: Option<&Chec
     // The seal before this one, with the indexes of the seals that hold its registry and voters.
     let before = match (tables::seal(db, index - 1), genesis) {
         (Some(stored), _) => Some((*stored.checkpoint(), stored.registry_at, stored.voters_at)),
-        (None, Some(genesis)) if genesis.index + 1 == index => Some((*genesis, 0, 0)),
+        (None, Some(genesis)) if genesis.index + 1 == index => {
+            Some((*genesis, SealIndex::GENESIS, SealIndex::GENESIS))
+        }
         (None, _) => None,
     };
 

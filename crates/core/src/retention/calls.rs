@@ -15,7 +15,7 @@ use crate::contract::snapshot;
 use crate::contract::tables::{self, DbView, Overlay, RowKind, Table};
 use crate::records::filter::Filter;
 use crate::records::index::RecordIndex;
-use crate::types::clock::Height;
+use crate::types::clock::{Height, SealIndex};
 use crate::types::point::Point;
 use crate::types::record::Record;
 use crate::types::tx::{Body, Tx};
@@ -135,6 +135,6 @@ pub(super) fn delete_block_and_proof(db: &mut Overlay, point: &Point) {
 }
 
 /// The index of the seal that the block at this height names.
-fn named_seal_index(db: &dyn DbView, height: Height) -> Option<u64> {
+fn named_seal_index(db: &dyn DbView, height: Height) -> Option<SealIndex> {
     Some(pruned::header_at(db, height)?.header.header.seal.index)
 }

@@ -14,7 +14,7 @@ use crate::records::index::RecordIndex;
 use crate::rules::sealed::Anchor;
 use crate::types::block::Block;
 use crate::types::checkpoint::Checkpoint;
-use crate::types::clock::{Height, Round};
+use crate::types::clock::{Height, Round, SealIndex};
 use crate::types::network::Network;
 use crate::types::seal::Seal;
 
@@ -67,7 +67,8 @@ impl<'a> Export<'a> {
             }
             None => Anchor::genesis(network).checkpoint,
         };
-        let lacks_base = sealed.index > 0 && base::read_base(db, network, &sealed).is_none();
+        let lacks_base =
+            sealed.index > SealIndex::GENESIS && base::read_base(db, network, &sealed).is_none();
         if lacks_base || !pruned::has_all_records(db) {
             return Err(ExportError::Incomplete);
         }
@@ -119,7 +120,8 @@ impl<'a> Export<'a> {
                 send(sink, piece, at.checkpoint.height)?;
             }
             if at.checkpoint != before {
-                let first = if before.index == 0 { Round(0) } else { before.round.next() };
+                let first =
+                    if before.index == SealIndex::GENESIS { Round(0) } else { before.round.next() };
                 for reading in self.member_statistics_pieces(first, at.checkpoint.round) {
                     send(sink, reading, at.checkpoint.height)?;
                 }
@@ -135,7 +137,11 @@ impl<'a> Export<'a> {
     /// The pieces that prove the next seal from the index `from` on to an importer that is at `at`,
     /// which is advanced to that seal. Also returns the last index that was looked at. There are no
     /// pieces if that seal does not follow from `at`, and the caller goes on with a later one.
-    fn next_seal_pieces(&self, at: &mut Position, from: u64) -> Option<(Vec<ExportPiece>, u64)> {
+    fn next_seal_pieces(
+        &self,
+        at: &mut Position,
+        from: SealIndex,
+    ) -> Option<(Vec<ExportPiece>, SealIndex)> {
         let db = self.db;
         let network = self.network;
 
@@ -176,7 +182,7 @@ impl<'a> Export<'a> {
         Some((pieces, index))
     }
 
-    fn seal_with_member_lists(&self, index: u64) -> Option<Seal> {
+    fn seal_with_member_lists(&self, index: SealIndex) -> Option<Seal> {
         let certificate = tables::seal(self.db, index)?.seal.certificate;
         let (_, registry) = pruned::seal_and_registry(self.db, self.network, index)?;
         let voters = voters_after(self.db, self.network, index)?;
@@ -204,7 +210,9 @@ impl<'a> Export<'a> {
         let mut from = above.next();
         while let Some(point) = pruned::block_from(db, from).filter(|point| point.height <= until) {
             let mut block = reader.read(db, &point).ok_or(ExportError::Damaged)?;
-            if self.floor.seal > 0 && block.header.header.seal.index < self.floor.seal {
+            if self.floor.seal > SealIndex::GENESIS
+                && block.header.header.seal.index < self.floor.seal
+            {
                 reader
                     .attach_seal_and_registry(db, self.network, &mut block)
                     .ok_or(ExportError::Damaged)?;
@@ -237,10 +245,13 @@ impl<'a> Export<'a> {
         let db = self.db;
         let sealed = &self.sealed;
 
-        if sealed.index > 0 {
+        if sealed.index > SealIndex::GENESIS {
             let base = base::read_base(db, self.network, sealed).ok_or(ExportError::Incomplete)?;
-            let with_state = base.round_seals().map(|seal| seal.index).filter(|index| *index > 0);
-            let with_state: Vec<u64> = with_state.collect();
+            let with_state = base
+                .round_seals()
+                .map(|seal| seal.index)
+                .filter(|index| *index > SealIndex::GENESIS);
+            let with_state: Vec<SealIndex> = with_state.collect();
             send(sink, ExportPiece::Base(base), sealed.height)?;
             for index in with_state {
                 let state =

@@ -32,7 +32,7 @@ use crate::rules::quorum::Electorate;
 use crate::rules::sealed::{Anchor, SealedState};
 use crate::types::block::{Block, genesis};
 use crate::types::checkpoint::{Checkpoint, Registered, registry_digest, voters_digest};
-use crate::types::clock::{Height, Now, Round};
+use crate::types::clock::{Height, Now, Round, SealIndex};
 use crate::types::key::{PublicKey, Verifier};
 use crate::types::message::past::OldBlock;
 use crate::types::network::Network;
@@ -49,10 +49,10 @@ const PRUNING_STEPS_PER_BATCH: usize = 16;
 pub enum ImportError {
     /// The seal of this index is not certified, or does not follow from the one before.
     #[error("seal {0} is not certified by the voters before it")]
-    Seal(u64),
+    Seal(SealIndex),
     /// The network file lists a checkpoint of this index, and the seals do not go through it.
     #[error("its seals do not go through checkpoint {0} of the network file")]
-    Listed(u64),
+    Listed(SealIndex),
     /// The block of this height is changed, or no seal proves it.
     #[error("block {0} is not the one that was sealed")]
     Block(Height),
@@ -77,7 +77,7 @@ pub struct Import {
     /// Whether a seal has proven that block, or its Merkle path will.
     is_last_block_proven: bool,
     /// The index of the seal that is the anchor of the last imported block's round.
-    anchor_seal_index: u64,
+    anchor_seal_index: SealIndex,
     unproven_run_ends: Vec<Height>,
     /// The highest record number seen from each writer.
     last_record_numbers: BTreeMap<PublicKey, u64>,
@@ -103,7 +103,7 @@ impl Import {
             unconfirmed_checkpoint: network.checkpoints.last().map(|listed| listed.checkpoint),
             last_block: genesis(&network),
             is_last_block_proven: true,
-            anchor_seal_index: 0,
+            anchor_seal_index: SealIndex::GENESIS,
             unproven_run_ends: Vec::new(),
             last_record_numbers: BTreeMap::new(),
             has_record_gaps: false,
@@ -187,7 +187,8 @@ impl Import {
 
     /// Ends the import and returns its newest seal. Fails if the export was incomplete.
     pub fn finish(self) -> Result<Checkpoint, ImportError> {
-        let is_empty = self.position.checkpoint.index == 0 && self.last_block.height == Height(0);
+        let is_empty = self.position.checkpoint.index == SealIndex::GENESIS
+            && self.last_block.height == Height(0);
         match self.head {
             HeadImportStage::Stored(_) => Ok(self.position.checkpoint),
             HeadImportStage::Awaited if is_empty => Ok(self.position.checkpoint),
@@ -313,7 +314,7 @@ impl Import {
         }
         self.check_seal_consistency(&checkpoint)?;
         self.position.advance_to_seal(&seal);
-        let genesis = (before.index == 0).then_some(&before);
+        let genesis = (before.index == SealIndex::GENESIS).then_some(&before);
         base::store_seal(db, seal, genesis);
         Ok(())
     }
@@ -418,7 +419,8 @@ impl Import {
             }
             // A network without a seal has no base, so the chain opens at genesis.
             (HeadImportStage::Awaited, piece)
-                if self.position.checkpoint.index == 0 && self.height() == Height(0) =>
+                if self.position.checkpoint.index == SealIndex::GENESIS
+                    && self.height() == Height(0) =>
             {
                 self.head = self.open_chain(ctx)?;
                 return self.add_head_piece(ctx, piece);
@@ -442,7 +444,7 @@ impl Import {
         let mut signatures = usize::MAX;
         let is_verified =
             start.verify(&mut signatures, &self.network, &self.verifier) == Some(true);
-        if !is_verified || !start.matches_stored_seals(&ctx.db, u64::MAX) {
+        if !is_verified || !start.matches_stored_seals(&ctx.db, SealIndex::MAX) {
             return Err(ImportError::Head);
         }
 

@@ -9,7 +9,7 @@ use crate::rules::proof::{SignedSeal, Trusted};
 use crate::rules::sealed::{Anchor, STATE_BYTES_MAX};
 use crate::types::block::Block;
 use crate::types::checkpoint::{Checkpoint, Registered, Voter};
-use crate::types::clock::{Height, Round};
+use crate::types::clock::{Height, Round, SealIndex};
 use crate::types::hash::Hash;
 use crate::types::key::PublicKey;
 use crate::types::message::past::{Base, OldBlock};
@@ -91,7 +91,7 @@ impl Position {
     }
 
     /// The seal against which to verify the link at `index`: this one, or a listed one in between.
-    pub(super) fn trusted_seal_for(&self, index: u64, network: &Network) -> Trusted {
+    pub(super) fn trusted_seal_for(&self, index: SealIndex, network: &Network) -> Trusted {
         let mut listed = network
             .checkpoints
             .iter()

@@ -28,7 +28,7 @@ use crate::finality::links;
 use crate::p2p::peers::{Lottery, Peer, Peers, answer_ms};
 use crate::rules::beats::Beats;
 use crate::rules::proof::{SignedSeal, Trusted};
-use crate::types::clock::{Monotonic, Now};
+use crate::types::clock::{Monotonic, Now, SealIndex};
 use crate::types::key::{PublicKey, Verifier};
 use crate::types::message::past::{PastAnswer, PastQuestion};
 use crate::types::message::{ByeReason, PeerMessage};
@@ -131,8 +131,9 @@ impl Jump {
     /// a node whose own clock says that it is far behind waits at all.
     pub(crate) fn delays_seal_fetch_until(&self, now: Now, chain: &Chain) -> Option<Monotonic> {
         let (round, _) = self.network.clock.at(now.wall)?;
-        let is_far = round.0
-            >= JumpCause::FarBehind.min_target_seal_index(chain.sealed().checkpoint.round.0);
+        // Rounds stand in for seals here, since a round has at most one round seal.
+        let sealed = SealIndex(chain.sealed().checkpoint.round.0);
+        let is_far = SealIndex(round.0) >= JumpCause::FarBehind.min_target_seal_index(sealed);
         let until = self.wanted_since?.plus(SLOW_PEER_GRACE_TIMEOUTS * self.answer_timeout_ms);
         (is_far && now.mono < until).then_some(until)
     }

@@ -10,7 +10,7 @@ use crate::rules::validity::check_size;
 use crate::rules::written::record_number;
 use crate::types::block::{BlockBody, messages_root};
 use crate::types::checkpoint::{Checkpoint, registry_digest};
-use crate::types::clock::Height;
+use crate::types::clock::{Height, SealIndex};
 use crate::types::header::SignedHeader;
 use crate::types::key::PublicKey;
 use crate::types::message::past::OldBlock;
@@ -124,6 +124,6 @@ pub(crate) fn store(db: &mut Overlay, point: &Point, block: &OldBlock) {
 
 fn needs_writer_registry(network: &Network, block: &OldBlock) -> bool {
     network.source == Source::Members
-        && block.header.header.seal.index > 0
+        && block.header.header.seal.index > SealIndex::GENESIS
         && has_records(&block.messages)
 }

@@ -13,7 +13,7 @@ use crate::finality::certificates::voters_after;
 use crate::finality::links;
 use crate::rules::proof::SignedSeal;
 use crate::types::checkpoint::{Checkpoint, Voter};
-use crate::types::clock::{DAY_MS, Height, Round};
+use crate::types::clock::{DAY_MS, Height, Round, SealIndex};
 use crate::types::key::PublicKey;
 use crate::types::network::{Network, Source};
 use crate::types::point::Point;
@@ -53,14 +53,14 @@ impl PruneLimit {
         db: &dyn DbView,
         network: &Network,
         newest: Round,
-        anchor: u64,
+        anchor: SealIndex,
         keep_ms: u64,
     ) -> PruneLimit {
         let round = Round(newest.0.saturating_sub(keep_ms.div_ceil(network.clock.round_ms())));
 
         let mut oldest_kept = anchor;
         for _ in 0..RECENT_SEALS_KEPT {
-            oldest_kept = tables::round_seal_up_to(db, oldest_kept.saturating_sub(1));
+            oldest_kept = tables::round_seal_up_to(db, oldest_kept.previous());
         }
         let height = match tables::seal(db, oldest_kept) {
             Some(seal) => seal.checkpoint().height,
@@ -70,7 +70,7 @@ impl PruneLimit {
     }
 
     /// Keeps only what a node needs to go on: the blocks from the seal `anchor` on.
-    pub(crate) fn minimal(db: &dyn DbView, newest: Round, anchor: u64) -> PruneLimit {
+    pub(crate) fn minimal(db: &dyn DbView, newest: Round, anchor: SealIndex) -> PruneLimit {
         let height = tables::seal(db, anchor).map_or(Height(0), |seal| seal.checkpoint().height);
         PruneLimit { round: Round(newest.0.saturating_sub(1)), height }
     }
@@ -162,8 +162,8 @@ impl PruneStep<'_, '_> {
     }
 
     /// Keeps the registry of a seal, because proofs of records take the writer's name from it.
-    fn keep_registry_of_seal(&mut self, index: u64) {
-        if self.network.source != Source::Members || index == 0 {
+    fn keep_registry_of_seal(&mut self, index: SealIndex) {
+        if self.network.source != Source::Members || index == SealIndex::GENESIS {
             return;
         }
         if let Some((checkpoint, registry)) =
@@ -190,7 +190,7 @@ impl PruneStep<'_, '_> {
         if let Some(before) = tables::seal(self.db, self.progress.seal) {
             let over = BTreeSet::from([self.progress.seal, before.registry_at, before.voters_at]);
             for index in over {
-                if ![0, stored.registry_at, stored.voters_at].contains(&index) {
+                if ![SealIndex::GENESIS, stored.registry_at, stored.voters_at].contains(&index) {
                     self.db.delete(Table::Seals, tables::index_key(index));
                 }
             }
@@ -200,7 +200,7 @@ impl PruneStep<'_, '_> {
         self.floor.seal = self.floor.seal.max(checkpoint.index + 1);
     }
 
-    fn keep_seal_as_link(&mut self, index: u64) {
+    fn keep_seal_as_link(&mut self, index: SealIndex) {
         if self.stored_link(index).is_some() {
             self.progress.link = index;
             return;
@@ -209,7 +209,7 @@ impl PruneStep<'_, '_> {
         let Some(link) = links::signed_seal(self.db, self.network, index) else { return };
         let last_voters = match self.stored_link(self.progress.link) {
             Some(last) => last.voters,
-            None => self.voters_after(0),
+            None => self.voters_after(SealIndex::GENESIS),
         };
         let is_listed = self
             .network
@@ -227,11 +227,11 @@ impl PruneStep<'_, '_> {
         }
     }
 
-    fn stored_link(&self, index: u64) -> Option<SignedSeal> {
+    fn stored_link(&self, index: SealIndex) -> Option<SignedSeal> {
         pruned::get(self.db, RowKind::Link, &index.to_be_bytes())
     }
 
-    fn voters_after(&self, index: u64) -> Vec<Voter> {
+    fn voters_after(&self, index: SealIndex) -> Vec<Voter> {
         voters_after(self.db, self.network, index).unwrap_or_default()
     }
 

@@ -13,6 +13,7 @@
 //! weight, of which the network bears less than a third. Paying by certificates would pay only the
 //! quickest two thirds, and a rival can spoil tests and turns.
 
+use crate::types::clock::SealIndex;
 use crate::types::hash::hash;
 use crate::types::key::PublicKey;
 use crate::types::network::Network;
@@ -42,7 +43,7 @@ impl EarlierSeals {
         }
         let Body::Heartbeat { seal_tag, .. } = message.body else { return false };
         // Genesis is known in advance, so it must not count once the first holders can send.
-        let older = (self.anchor.index > 0).then_some(self.anchor);
+        let older = (self.anchor.index > SealIndex::GENESIS).then_some(self.anchor);
         let mut seals = [self.named, block_seal].into_iter().chain(older);
         seals.any(|seal| heartbeat_tag(&seal, &message.sender) == seal_tag)
     }
@@ -66,7 +67,7 @@ mod tests {
     const SENDER: PublicKey = PublicKey([1; 32]);
 
     fn seal(index: u8) -> SealRef {
-        SealRef { index: index.into(), checkpoint: Hash([index; 32]) }
+        SealRef { index: SealIndex(index.into()), checkpoint: Hash([index; 32]) }
     }
 
     fn heartbeat(index: u8, key: PublicKey) -> Body {

@@ -19,7 +19,7 @@ use crate::rules::beats::Beats;
 use crate::rules::sealed::{Anchor, SealedState};
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
-use crate::types::clock::{Height, Round, Slot};
+use crate::types::clock::{Height, Round, SealIndex, Slot};
 use crate::types::hash::{BlockHash, Hash, Hasher};
 use crate::types::key::PublicKey;
 use crate::types::member_test::{TestId, TestRole};
@@ -295,7 +295,7 @@ pub struct Plans {
     /// By the index of the seal: 1 for the first seal after genesis, and so on. All forks share the
     /// seal of an index. Only if the network has split can there be a second one (§10), and then we
     /// adopt only one of the two: the other never gets here.
-    anchors: RefCell<BTreeMap<u64, Rc<Anchor>>>,
+    anchors: RefCell<BTreeMap<SealIndex, Rc<Anchor>>>,
     cache: RefCell<PlanCache>,
     addresses: RefCell<BTreeMap<PublicKey, Address>>,
 }
@@ -337,7 +337,7 @@ impl Plans {
     }
 
     /// Forgets the anchors below an index.
-    pub(crate) fn retain_anchors_from(&self, index: u64) {
+    pub(crate) fn retain_anchors_from(&self, index: SealIndex) {
         let mut anchors = self.anchors.borrow_mut();
         let keep = anchors.split_off(&index);
         *anchors = keep;
@@ -349,7 +349,7 @@ impl Plans {
     }
 
     /// The known seal with this index and its state, without comparing its checkpoint's hash.
-    pub(crate) fn anchor_at(&self, index: u64) -> Option<Rc<Anchor>> {
+    pub(crate) fn anchor_at(&self, index: SealIndex) -> Option<Rc<Anchor>> {
         self.anchors.borrow().get(&index).cloned()
     }
 
@@ -366,7 +366,9 @@ impl Plans {
         let anchors = self.anchors.borrow();
         let checkpoints = anchors.values().map(|anchor| &anchor.checkpoint);
         checkpoints.rev().any(|checkpoint| {
-            checkpoint.block == *block && checkpoint.round == round && checkpoint.index > 0
+            checkpoint.block == *block
+                && checkpoint.round == round
+                && checkpoint.index > SealIndex::GENESIS
         })
     }
 

@@ -39,7 +39,7 @@ use super::quorum::{Electorate, QuorumError};
 use super::sealed::Anchor;
 use crate::types::block::message_leaf;
 use crate::types::checkpoint::{Checkpoint, REGISTRY_MAX, Registered, Voter};
-use crate::types::clock::Timestamp;
+use crate::types::clock::{SealIndex, Timestamp};
 use crate::types::codec;
 use crate::types::header::SignedHeader;
 use crate::types::hex;
@@ -137,7 +137,7 @@ pub enum ProofError {
     OtherRoot,
     /// The network file lists another seal of this index.
     #[error("the network file lists another seal {0}")]
-    Listed(u64),
+    Listed(SealIndex),
     /// The message in the proof is not a record.
     #[error("the proof shows no record")]
     NoRecord,
@@ -152,10 +152,10 @@ pub enum ProofError {
     Name,
     /// This seal does not follow from the one before.
     #[error("seal {0} does not follow from the one before")]
-    Unconnected(u64),
+    Unconnected(SealIndex),
     /// This seal is not signed by its voters.
     #[error("seal {0} does not hold: {1}")]
-    Seal(u64, QuorumError),
+    Seal(SealIndex, QuorumError),
     /// The last seal does not cover the block.
     #[error("the block is not below the seal")]
     NotSealed,
@@ -333,7 +333,7 @@ impl Proof {
 }
 
 impl SignedSeal {
-    pub(crate) fn index(&self) -> u64 {
+    pub(crate) fn index(&self) -> SealIndex {
         self.certificate.checkpoint.index
     }
 

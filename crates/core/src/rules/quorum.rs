@@ -9,6 +9,7 @@
 //! views.
 
 use crate::types::checkpoint::{REGISTRY_MAX, Voter, voters_digest};
+use crate::types::clock::SealIndex;
 use crate::types::hash::{Hash, hash};
 use crate::types::key::{Claim, PublicKey, Verifier};
 use crate::types::network::Network;
@@ -96,7 +97,13 @@ impl Electorate {
     /// Voters take turns, so that one who is away cannot hold up view after view. When all had
     /// their turn, the next *cycle* begins. In each cycle they come in the order of H("proposer",
     /// beacon ‖ index ‖ cycle ‖ address), lowest first (`docs/protocol/10-seals.md`).
-    pub fn proposer(&self, network: &Network, beacon: &Hash, index: u64, view: u32) -> Option<u16> {
+    pub fn proposer(
+        &self,
+        network: &Network,
+        beacon: &Hash,
+        index: SealIndex,
+        view: u32,
+    ) -> Option<u16> {
         let view = view as usize;
         let count = self.voters.len();
         let cycle = (view.checked_div(count)? as u64).to_be_bytes();

@@ -26,7 +26,7 @@ use crate::types::block::genesis;
 use crate::types::checkpoint::{
     Checkpoint, REGISTRY_MAX, Registered, Voter, registry_digest, voters_digest,
 };
-use crate::types::clock::{Height, Round};
+use crate::types::clock::{Height, Round, SealIndex};
 use crate::types::codec::{self, CodecError};
 use crate::types::decision::Decision;
 use crate::types::evidence::Offence;
@@ -339,7 +339,7 @@ impl SealedState {
     }
 
     /// The checkpoint that says: after this block the state is this one.
-    pub fn checkpoint(&self, index: u64, height: Height, block: BlockHash) -> Checkpoint {
+    pub fn checkpoint(&self, index: SealIndex, height: Height, block: BlockHash) -> Checkpoint {
         Checkpoint {
             index,
             round: self.round,
@@ -423,7 +423,7 @@ impl Anchor {
     pub fn genesis(network: &Network) -> Anchor {
         let state = genesis_state(network);
         let point = genesis(network);
-        Anchor::new(state.checkpoint(0, point.height, point.hash), state)
+        Anchor::new(state.checkpoint(SealIndex::GENESIS, point.height, point.hash), state)
     }
 }
 

@@ -54,7 +54,7 @@ use crate::rules::state::{EVIDENCE_AGE_MAX, commitment_of, is_within_evidence_ag
 use crate::rules::voters::{Election, has_quorum};
 use crate::types::address::Address;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered, Voter};
-use crate::types::clock::{Round, Slot};
+use crate::types::clock::{Round, SealIndex, Slot};
 use crate::types::decision::Decision;
 use crate::types::evidence::Offence;
 use crate::types::hash::{BlockHash, Hash};
@@ -119,7 +119,11 @@ impl SealedStateBuilder {
             // hundreds of indices older. So the index is 0 until a block is added, and no offence is
             // forgotten that such a block could prove again.
             last_referenced_seal: SealRef {
-                index: if state.rule_set().has_quick_seals() { 0 } else { before.seal.index },
+                index: if state.rule_set().has_quick_seals() {
+                    SealIndex::GENESIS
+                } else {
+                    before.seal.index
+                },
                 ..before.seal
             },
             first_round: None,
@@ -486,10 +490,12 @@ mod tests {
     #[test]
     fn offence_is_kept_while_blocks_may_name_an_earlier_round_seal() {
         let mut before = Anchor::genesis(&Network::test());
-        before.seal.index = 300;
+        before.seal.index = SealIndex(300);
         before.state.later_parameters = vec![Setting { parameter: BEAT_ROUNDS, value: 1 }];
-        before.state.offences =
-            vec![Offence { kind: OffenceKind::Votes { index: 6 }, offender: PublicKey([1; 32]) }];
+        before.state.offences = vec![Offence {
+            kind: OffenceKind::Votes { index: SealIndex(6) },
+            offender: PublicKey([1; 32]),
+        }];
         let mut builder = SealedStateBuilder::new(Rc::new(before));
         builder.forget_before(Round(1));
         assert_eq!(builder.offences.len(), 1);

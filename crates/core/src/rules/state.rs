@@ -364,6 +364,6 @@ pub(super) fn commitment_of(
 pub(crate) fn is_within_evidence_age(offence: &OffenceKind, round: Round, seal: &SealRef) -> bool {
     match offence {
         OffenceKind::Blocks { round: of } => round.0 <= of.0.saturating_add(EVIDENCE_AGE_MAX),
-        OffenceKind::Votes { index } => seal.index < index.saturating_add(EVIDENCE_AGE_MAX),
+        OffenceKind::Votes { index } => seal.index < index.plus(EVIDENCE_AGE_MAX),
     }
 }

@@ -415,7 +415,7 @@ impl Rules<'_> {
         // that the block names is allowed, because the voters may be voting on it already.
         let to_come = match kind {
             OffenceKind::Blocks { round } => round > block.round,
-            OffenceKind::Votes { index } => index > block.seal.index.saturating_add(1),
+            OffenceKind::Votes { index } => index > block.seal.index.next(),
         };
         if to_come {
             return Err(Refusal::TooEarly);

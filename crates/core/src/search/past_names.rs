@@ -3,6 +3,7 @@
 use crate::contract::tables::{DbView, StoredHeader};
 use crate::membership::past;
 use crate::rules::names::Names;
+use crate::types::clock::SealIndex;
 use crate::types::key::PublicKey;
 use crate::types::name::Name;
 use crate::types::network::Source;
@@ -18,7 +19,7 @@ pub fn address_and_name_at(
     let seals = match names.network.source {
         Source::Members => [block.anchor.index, block.header.header.seal.index],
         // On a network with a ledger only founders have names, so genesis has them all.
-        Source::Ledger => [0, 0],
+        Source::Ledger => [SealIndex::GENESIS; 2],
     };
     let name = names.at(&address).or_else(|| {
         seals.into_iter().find_map(|seal| past::name_at(db, names.network, seal, &address))

@@ -7,7 +7,7 @@ use std::net::Ipv4Addr;
 use serde::{Deserialize, Serialize};
 
 use super::address::Address;
-use super::clock::{Height, Round, Timestamp};
+use super::clock::{Height, Round, SealIndex, Timestamp};
 use super::codec;
 use super::endpoint::Endpoint;
 use super::hash::{BlockHash, Hash, hash};
@@ -52,7 +52,7 @@ pub struct Voter {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checkpoint {
     /// Number of the seal; genesis is 0.
-    pub index: u64,
+    pub index: SealIndex,
     /// The round of the sealed block.
     pub round: Round,
     pub height: Height,
@@ -122,7 +122,8 @@ impl Checkpoint {
     /// earlier one. No block of it may follow, and no later seal may be about it. Genesis ends no
     /// round, because its own round has blocks still to come. Nor does a quick seal end its own.
     pub fn closes(&self, round: Round) -> bool {
-        self.index > 0 && (round < self.round || round == self.round && !self.is_quick())
+        self.index > SealIndex::GENESIS
+            && (round < self.round || round == self.round && !self.is_quick())
     }
 
     /// Whether this is a quick seal, which makes a block final but changes no state (§19).

@@ -1,9 +1,10 @@
-//! Time as a value: wall-clock and monotonic milliseconds, rounds, slots and heights
-//! (`docs/protocol.md` §3).
+//! Time as a value: wall-clock and monotonic milliseconds, rounds, slots, heights and the indices of
+//! seals (`docs/protocol.md` §3).
 //!
 //! Nothing in the core reads a clock. Each event brings the time with it, as [`Now`].
 
 use std::fmt;
+use std::ops::{Add, AddAssign, Sub};
 
 use serde::{Deserialize, Serialize};
 
@@ -33,6 +34,14 @@ pub struct Slot(pub u32);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Height(pub u64);
+
+/// Number of seals before a seal; genesis has 0.
+///
+/// `+` and `-` overflow as they do for a `u64`. For an index that a peer has sent, use the methods
+/// that saturate or check.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct SealIndex(pub u64);
 
 /// The moment of an event, as the shell read it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,6 +84,11 @@ impl Timestamp {
 }
 
 impl Monotonic {
+    /// Converts whole seconds.
+    pub fn from_secs(seconds: u64) -> Monotonic {
+        Monotonic(seconds.saturating_mul(1000))
+    }
+
     /// Adds milliseconds, saturating on overflow.
     pub fn plus(self, ms: u64) -> Monotonic {
         Monotonic(self.0.saturating_add(ms))
@@ -102,6 +116,91 @@ impl Height {
     /// The height above this one.
     pub fn next(self) -> Height {
         Height(self.0.saturating_add(1))
+    }
+}
+
+impl SealIndex {
+    /// The index of genesis, which counts as the seal before the first.
+    pub const GENESIS: SealIndex = SealIndex(0);
+
+    /// An index that no seal reaches.
+    pub const MAX: SealIndex = SealIndex(u64::MAX);
+
+    /// The index after this one, saturating on overflow.
+    pub fn next(self) -> SealIndex {
+        self.plus(1)
+    }
+
+    /// The index before this one; genesis for genesis.
+    pub fn previous(self) -> SealIndex {
+        self.minus(1)
+    }
+
+    /// Goes forward by a number of seals, saturating on overflow.
+    pub fn plus(self, seals: u64) -> SealIndex {
+        SealIndex(self.0.saturating_add(seals))
+    }
+
+    /// Goes back by a number of seals, but not beyond genesis.
+    pub fn minus(self, seals: u64) -> SealIndex {
+        SealIndex(self.0.saturating_sub(seals))
+    }
+
+    /// Goes forward by a number of seals. `None` on overflow.
+    pub fn checked_add(self, seals: u64) -> Option<SealIndex> {
+        self.0.checked_add(seals).map(SealIndex)
+    }
+
+    /// Goes back by a number of seals. `None` if that leads beyond genesis.
+    pub fn checked_sub(self, seals: u64) -> Option<SealIndex> {
+        self.0.checked_sub(seals).map(SealIndex)
+    }
+
+    /// The number of seals since `earlier`; 0 when it is later.
+    pub fn since(self, earlier: SealIndex) -> u64 {
+        self.0.saturating_sub(earlier.0)
+    }
+
+    /// The index halfway between this one and another, rounded down.
+    pub(crate) fn midpoint(self, other: SealIndex) -> SealIndex {
+        SealIndex(self.0.midpoint(other.0))
+    }
+
+    /// The indices from this one to `last`, both included.
+    pub fn through(self, last: SealIndex) -> impl DoubleEndedIterator<Item = SealIndex> + Clone {
+        (self.0..=last.0).map(SealIndex)
+    }
+
+    /// Reads what [`SealIndex::to_be_bytes`] has written.
+    pub fn from_be_bytes(bytes: [u8; 8]) -> SealIndex {
+        SealIndex(u64::from_be_bytes(bytes))
+    }
+
+    /// The big-endian bytes, which sort as the indices do.
+    pub fn to_be_bytes(self) -> [u8; 8] {
+        self.0.to_be_bytes()
+    }
+}
+
+impl Add<u64> for SealIndex {
+    type Output = SealIndex;
+
+    fn add(self, seals: u64) -> SealIndex {
+        SealIndex(self.0 + seals)
+    }
+}
+
+impl AddAssign<u64> for SealIndex {
+    fn add_assign(&mut self, seals: u64) {
+        self.0 += seals;
+    }
+}
+
+impl Sub<u64> for SealIndex {
+    type Output = SealIndex;
+
+    fn sub(self, seals: u64) -> SealIndex {
+        SealIndex(self.0 - seals)
     }
 }
 
@@ -202,6 +301,19 @@ impl fmt::Display for Slot {
 }
 
 impl fmt::Display for Height {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl fmt::Display for SealIndex {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// Prints the bare number, since logs and messages show values that contain an index with `{:?}`.
+impl fmt::Debug for SealIndex {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
     }

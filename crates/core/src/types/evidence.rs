@@ -9,7 +9,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::clock::Round;
+use super::clock::{Round, SealIndex};
 use super::header::SignedHeader;
 use super::key::{PublicKey, Verifier};
 use super::network::Network;
@@ -38,7 +38,7 @@ pub struct Offence {
 #[serde(rename_all = "snake_case")]
 pub enum OffenceKind {
     Blocks { round: Round },
-    Votes { index: u64 },
+    Votes { index: SealIndex },
 }
 
 impl Evidence {

@@ -24,7 +24,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::checkpoint::REGISTRY_MAX;
-use super::clock::{Height, Round, Slot, Timestamp};
+use super::clock::{Height, Round, SealIndex, Slot, Timestamp};
 use super::cold_key::ColdMessage;
 use super::hash::{Hash, TxId};
 use super::header::SignedHeader;
@@ -163,7 +163,7 @@ pub enum PeerMessage {
     /// Asks for the votes that the sender lacks. It lists the prepares and commits of one view that
     /// it does not need, as bits like those of [`Quorum`].
     WantVotes {
-        index: u64,
+        index: SealIndex,
         view: u32,
         prepares: Vec<u8>,
         commits: Vec<u8>,
@@ -175,7 +175,7 @@ pub enum PeerMessage {
     /// Asks for the seals after this index.
     WantSeals {
         request: u32,
-        after: u64,
+        after: SealIndex,
     },
     /// Answers `WantSeals` with as many consecutive seals as fit. Empty if the sender has none.
     Seals {
@@ -185,7 +185,7 @@ pub enum PeerMessage {
     /// Asks for a part of the state at a seal.
     WantState {
         request: u32,
-        index: u64,
+        index: SealIndex,
         part: u32,
     },
     /// The canonical bytes of the state from part × [`STATE_PART_BYTES`] on, and how many bytes the

@@ -7,7 +7,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::address::Address;
-use super::clock::{Clock, Round};
+use super::clock::{Clock, Round, SealIndex};
 use super::endpoint::Endpoint;
 use super::hash::Hash;
 use super::host_port::HostPort;
@@ -230,7 +230,7 @@ impl Network {
     }
 
     /// The checkpoint that the network file lists for this seal index, if any.
-    pub fn listed(&self, index: u64) -> Option<&Listed> {
+    pub fn listed(&self, index: SealIndex) -> Option<&Listed> {
         self.checkpoints.iter().find(|listed| listed.checkpoint.index == index)
     }
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::clock::Height;
+use super::clock::{Height, SealIndex};
 use super::hash::{BlockHash, Hash};
 
 /// Names a block, or genesis. The hash alone would be enough, but with the height first the
@@ -16,6 +16,6 @@ pub struct Point {
 /// A seal by number and identity: H("checkpoint", checkpoint). Seal 0 is genesis.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SealRef {
-    pub index: u64,
+    pub index: SealIndex,
     pub checkpoint: Hash,
 }

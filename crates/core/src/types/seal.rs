@@ -4,6 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::checkpoint::{Checkpoint, REGISTRY_MAX, Registered, Voter};
+use super::clock::SealIndex;
 use super::hash::Hash;
 use super::key::{Claim, PublicKey, Purpose, SecretKey, Signature, Verifier};
 use super::network::Network;
@@ -21,7 +22,7 @@ pub enum Step {
 /// checkpoint (nil in the protocol). A proposal is signed as a vote of the step `Propose`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Vote {
-    pub index: u64,
+    pub index: SealIndex,
     pub view: u32,
     pub step: Step,
     pub value: Option<Hash>,
@@ -76,7 +77,7 @@ impl Step {
 }
 
 /// What a voter signs: index ‖ view ‖ step ‖ value, with zeros for no value.
-fn voted_bytes(index: u64, view: u32, step: Step, value: Option<Hash>) -> [u8; 56] {
+fn voted_bytes(index: SealIndex, view: u32, step: Step, value: Option<Hash>) -> [u8; 56] {
     let mut bytes = [0; 56];
     bytes[..8].copy_from_slice(&index.to_be_bytes());
     bytes[8..16].copy_from_slice(&u64::from(view).to_be_bytes());
@@ -93,7 +94,7 @@ pub(crate) fn has_position(bitmap: &[u8], voter: u16) -> bool {
 impl Vote {
     /// Signs a vote.
     pub fn sign(
-        (index, view, step): (u64, u32, Step),
+        (index, view, step): (SealIndex, u32, Step),
         value: Option<Hash>,
         key: &SecretKey,
         network: &Network,
@@ -164,7 +165,7 @@ mod tests {
     #[test]
     fn quorum_returns_the_positions_of_its_votes() {
         let checkpoint = Checkpoint {
-            index: 1,
+            index: SealIndex(1),
             round: Round(1),
             height: Height(1),
             block: BlockHash(Hash([1; 32])),

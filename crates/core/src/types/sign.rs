@@ -26,7 +26,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::clock::{Round, Slot};
+use super::clock::{Round, SealIndex, Slot};
 use super::hash::{BlockHash, Hash};
 use super::seal::Step;
 
@@ -58,7 +58,7 @@ pub struct BlockRecord {
 /// A vote, or a proposal as step 0, with the lock that holds once it is cast.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VoteRecord {
-    pub index: u64,
+    pub index: SealIndex,
     pub view: u32,
     pub step: Step,
     /// Identity of the checkpoint that is voted for; `None` is a vote for nil.
@@ -351,7 +351,7 @@ impl BlockRecord {
 }
 
 impl VoteRecord {
-    fn position(&self) -> (u64, u32, Step) {
+    fn position(&self) -> (SealIndex, u32, Step) {
         (self.index, self.view, self.step)
     }
 

@@ -55,7 +55,7 @@ use crate::contract::status::{SignProtection, SignStatus};
 use crate::contract::tables::{self, DbView, DutyRecord, Table};
 use crate::rules::beats::Beats;
 use crate::rules::quorum::Electorate;
-use crate::types::clock::{Height, Now, Round, Slot, Timestamp};
+use crate::types::clock::{Height, Now, Round, SealIndex, Slot, Timestamp};
 use crate::types::header::SignedHeader;
 use crate::types::key::{PublicKey, Verifier};
 use crate::types::message::PeerMessage;
@@ -102,7 +102,7 @@ pub(crate) struct DoubleSignProtection {
     seal_slots_have_jurors: bool,
     /// Proposals for later seals than this one may be ours although the sign state lacks them, since
     /// they are not written there after the switch (§24).
-    last_seal_with_guarded_proposals: u64,
+    last_seal_with_guarded_proposals: SealIndex,
     /// Whether we have changed the sign state and not written it to disk yet.
     is_sign_state_dirty: bool,
     /// The protection state that we last reported in a note.
@@ -172,7 +172,7 @@ impl DoubleSignProtection {
             is_key_restored: false,
             beats: Beats::ALWAYS,
             seal_slots_have_jurors: false,
-            last_seal_with_guarded_proposals: u64::MAX,
+            last_seal_with_guarded_proposals: SealIndex::MAX,
             is_sign_state_dirty: false,
             last_reported_state: ProtectionState::Proven,
             state_change_cause: None,
@@ -552,7 +552,7 @@ impl DoubleSignProtection {
     }
 
     /// Sets the last seal for which each proposal of ours is known to be in the sign state.
-    pub(crate) fn set_last_seal_with_guarded_proposals(&mut self, index: u64) {
+    pub(crate) fn set_last_seal_with_guarded_proposals(&mut self, index: SealIndex) {
         self.last_seal_with_guarded_proposals = index;
     }
 

@@ -17,7 +17,7 @@ use crate::contract::status::EvidenceStatus;
 use crate::contract::tables::{self, DbView, Table};
 use crate::rules::names::Names;
 use crate::rules::state::{ChainState, is_within_evidence_age};
-use crate::types::clock::Round;
+use crate::types::clock::{Round, SealIndex};
 use crate::types::evidence::{Evidence, Offence, OffenceKind};
 use crate::types::point::SealRef;
 use crate::types::tx::TxKey;
@@ -38,7 +38,7 @@ impl EvidenceKeeper {
     /// Reads the evidence back from the database. A damaged record is skipped, since it proves
     /// nothing any more.
     pub(crate) fn open(db: &dyn DbView) -> EvidenceKeeper {
-        let end = tables::conflict_key(0);
+        let end = tables::conflict_key(SealIndex::GENESIS);
         let all =
             tables::entries(db, Table::Evidence, Vec::new()).take_while(|(key, _)| *key < end);
         let stored = all.filter_map(|(_, value)| tables::parse::<Evidence>(&value));
@@ -125,6 +125,7 @@ fn is_about_votes(offence: &Offence) -> bool {
 mod tests {
     use super::*;
     use crate::fixture::{self, ChainBuilder, Disk};
+    use crate::types::clock::SealIndex;
     use crate::types::hash::Hash;
     use crate::types::key::SecretKey;
     use crate::types::seal::{Step, Vote};
@@ -139,7 +140,7 @@ mod tests {
         Evidence::of_blocks(&sign(1), &sign(2)).expect("they differ")
     }
 
-    fn votes(builder: &ChainBuilder, offender: &SecretKey, index: u64) -> Evidence {
+    fn votes(builder: &ChainBuilder, offender: &SecretKey, index: SealIndex) -> Evidence {
         let sign = |value| {
             let at = (index, 0, Step::Commit);
             Vote::sign(at, value, offender, &builder.network, &builder.verifier)
@@ -165,7 +166,8 @@ mod tests {
         let builder = ChainBuilder::new(fixture::network(3, &[]));
         let (mut disk, mut keeper) = (Disk::default(), EvidenceKeeper::default());
         let offender = fixture::key(2);
-        let (of_blocks, of_votes) = (blocks(&builder, &offender, 5), votes(&builder, &offender, 1));
+        let (of_blocks, of_votes) =
+            (blocks(&builder, &offender, 5), votes(&builder, &offender, SealIndex(1)));
         assert!(keep(&mut keeper, &builder, &mut disk, of_blocks.clone()));
         assert!(keep(&mut keeper, &builder, &mut disk, of_votes.clone()));
         assert!(!keep(&mut keeper, &builder, &mut disk, of_blocks.clone()), "it is known");
@@ -176,18 +178,23 @@ mod tests {
             let due = |state: &ChainState, round, index| {
                 keeper.due(state, Round(round), seal(index)).cloned().collect::<Vec<_>>()
             };
-            assert_eq!(due(&state, 29, 24), [of_blocks.clone(), of_votes.clone()]);
-            assert_eq!(due(&state, 30, 24), std::slice::from_ref(&of_votes));
-            assert_eq!(due(&state, 29, 25), std::slice::from_ref(&of_blocks));
+            assert_eq!(due(&state, 29, SealIndex(24)), [of_blocks.clone(), of_votes.clone()]);
+            assert_eq!(due(&state, 30, SealIndex(24)), std::slice::from_ref(&of_votes));
+            assert_eq!(due(&state, 29, SealIndex(25)), std::slice::from_ref(&of_blocks));
         }
         let body = Body::Equivocation(Box::new(of_blocks.clone()));
         let tx = Tx::sign(Round(6), body, &fixture::key(3), &builder.network, &builder.verifier);
         state.apply(&builder.header(Round(6)), &[tx]);
-        let due: Vec<_> = keeper.due(&state, Round(7), seal(0)).collect();
+        let due: Vec<_> = keeper.due(&state, Round(7), seal(SealIndex(0))).collect();
         assert_eq!(due, [&of_votes], "somebody else has brought the other");
         let later = [(2, 6), (3, 7), (4, 8)];
         for (index, round) in later {
-            assert!(keep(&mut keeper, &builder, &mut disk, votes(&builder, &offender, index)));
+            assert!(keep(
+                &mut keeper,
+                &builder,
+                &mut disk,
+                votes(&builder, &offender, SealIndex(index))
+            ));
             assert!(keep(&mut keeper, &builder, &mut disk, blocks(&builder, &offender, round)));
         }
         let names = Names { network: &builder.network, state: None };
@@ -195,14 +202,14 @@ mod tests {
             let shown = keeper.list(&state, names, limit).into_iter();
             shown.map(|it| it.kind).collect::<Vec<_>>()
         };
-        let (index, round) = (4, Round(8));
+        let (index, round) = (SealIndex(4), Round(8));
         let newest = [OffenceKind::Votes { index }, OffenceKind::Blocks { round }];
         assert_eq!(kinds(2), newest, "both kinds in turn");
         assert_eq!((kinds(3).len(), kinds(99).len(), keeper.count()), (3, 8, 8));
         let shown = keeper.list(&state, names, 8);
         let shown = &shown[6..];
         let shown: Vec<_> = shown.iter().map(|it| (it.kind, it.in_chain)).collect();
-        let (index, round) = (1, Round(5));
+        let (index, round) = (SealIndex(1), Round(5));
         assert_eq!(
             shown,
             [(OffenceKind::Votes { index }, false), (OffenceKind::Blocks { round }, true),]
@@ -213,7 +220,7 @@ mod tests {
     fn oldest_evidence_of_a_kind_leaves_first_and_a_block_takes_a_limited_number() {
         let builder = ChainBuilder::new(fixture::network(1, &[]));
         let (mut disk, mut keeper) = (Disk::default(), EvidenceKeeper::default());
-        let (first, offender) = (votes(&builder, &fixture::key(1), 1), fixture::key(1));
+        let (first, offender) = (votes(&builder, &fixture::key(1), SealIndex(1)), fixture::key(1));
         assert!(keep(&mut keeper, &builder, &mut disk, first.clone()));
         for round in 1..=EVIDENCE_PER_KIND_MAX as u64 + 2 {
             assert!(keep(&mut keeper, &builder, &mut disk, blocks(&builder, &offender, round)));

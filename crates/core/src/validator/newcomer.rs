@@ -43,7 +43,7 @@ use crate::blocks::chain::Chain;
 use crate::blocks::mempool::Mempool;
 use crate::rules::sealed::SealedState;
 use crate::types::address::Address;
-use crate::types::clock::Round;
+use crate::types::clock::{Round, SealIndex};
 use crate::types::key::PublicKey;
 use crate::types::tx::{Statement, Subject, TxKey};
 
@@ -63,7 +63,7 @@ impl NewcomerSeal {
         chain: &Chain,
         mempool: &Mempool,
         present: Round,
-        confirmed_index: Option<u64>,
+        confirmed_index: Option<SealIndex>,
     ) -> Option<NewcomerSeal> {
         let sealed = chain.sealed();
         let address = chain.network().address_of(own);

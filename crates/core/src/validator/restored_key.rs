@@ -57,6 +57,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::contract::event::{RestoreProgress, RestoreStage, RestoredKey};
 use crate::types::address::Address;
+use crate::types::clock::SealIndex;
 
 /// What a restored node knows at one moment.
 #[derive(Debug, Clone, Default)]
@@ -64,9 +65,9 @@ pub(crate) struct RestoreFacts {
     /// The other members by our newest seal.
     pub others: BTreeSet<Address>,
     /// The index of the newest seal that each connected member has shown.
-    pub shown_seals: BTreeMap<Address, u64>,
+    pub shown_seals: BTreeMap<Address, SealIndex>,
     /// The index of our newest adopted seal.
-    pub own_seal: u64,
+    pub own_seal: SealIndex,
     pub has_quorum_alone: bool,
     /// Whether a round that began after our start is sealed. The old card then cannot have voted on
     /// any seal that is still open.
@@ -117,54 +118,66 @@ mod tests {
     fn facts(shown: &[(u8, u64)]) -> RestoreFacts {
         RestoreFacts {
             others: [member(2), member(3)].into(),
-            shown_seals: shown.iter().map(|(number, seal)| (member(*number), *seal)).collect(),
-            own_seal: 9,
+            shown_seals: shown
+                .iter()
+                .map(|(number, seal)| (member(*number), SealIndex(*seal)))
+                .collect(),
+            own_seal: SealIndex(9),
             has_quorum_alone: true,
             has_seal_since_start: false,
             is_vote_needed: false,
         }
     }
 
-    fn stage(facts: &RestoreFacts, seal: u64, gone: Option<&[u8]>) -> RestoreStage {
+    fn stage(facts: &RestoreFacts, seal: SealIndex, gone: Option<&[u8]>) -> RestoreStage {
         let gone = gone.map(|all| all.iter().copied().map(member).collect());
         facts.judge(&RestoredKey::new(seal, gone)).stage
     }
 
     #[test]
     fn founder_that_hears_nobody_waits_whatever_its_owner_says() {
-        assert_eq!(stage(&RestoreFacts::default(), 0, Some(&[])), RestoreStage::Searching);
-        assert_eq!(stage(&facts(&[]), 0, Some(&[2, 3])), RestoreStage::Searching);
+        assert_eq!(
+            stage(&RestoreFacts::default(), SealIndex(0), Some(&[])),
+            RestoreStage::Searching
+        );
+        assert_eq!(stage(&facts(&[]), SealIndex(0), Some(&[2, 3])), RestoreStage::Searching);
     }
 
     #[test]
     fn absent_member_is_awaited_until_it_is_declared_gone_or_a_new_round_is_sealed() {
         let mut facts = facts(&[(2, 9)]);
-        assert_eq!(stage(&facts, 0, Some(&[])), RestoreStage::MembersMissing);
-        assert_eq!(stage(&facts, 0, Some(&[3])), RestoreStage::Listening);
+        assert_eq!(stage(&facts, SealIndex(0), Some(&[])), RestoreStage::MembersMissing);
+        assert_eq!(stage(&facts, SealIndex(0), Some(&[3])), RestoreStage::Listening);
         facts.has_seal_since_start = true;
-        assert_eq!(stage(&facts, 0, None), RestoreStage::Listening);
+        assert_eq!(stage(&facts, SealIndex(0), None), RestoreStage::Listening);
     }
 
     #[test]
     fn later_seal_of_a_member_or_of_the_backup_is_awaited() {
-        assert_eq!(stage(&facts(&[(2, 9), (3, 10)]), 0, Some(&[3])), RestoreStage::Fetching);
-        assert_eq!(stage(&facts(&[(2, 9), (3, 8)]), 10, Some(&[])), RestoreStage::SealLost);
+        assert_eq!(
+            stage(&facts(&[(2, 9), (3, 10)]), SealIndex(0), Some(&[3])),
+            RestoreStage::Fetching
+        );
+        assert_eq!(
+            stage(&facts(&[(2, 9), (3, 8)]), SealIndex(10), Some(&[])),
+            RestoreStage::SealLost
+        );
     }
 
     #[test]
     fn needed_voter_waits_for_its_owner_in_place_of_absent_members_but_not_of_later_seals() {
         let needed = |shown| RestoreFacts { is_vote_needed: true, ..facts(shown) };
-        assert_eq!(stage(&needed(&[(2, 9)]), 9, None), RestoreStage::VoteNeeded);
-        assert_eq!(stage(&needed(&[(2, 9)]), 9, Some(&[])), RestoreStage::Listening);
-        assert_eq!(stage(&needed(&[(2, 10)]), 9, Some(&[])), RestoreStage::Fetching);
-        assert_eq!(stage(&needed(&[(2, 9)]), 10, Some(&[])), RestoreStage::SealLost);
+        assert_eq!(stage(&needed(&[(2, 9)]), SealIndex(9), None), RestoreStage::VoteNeeded);
+        assert_eq!(stage(&needed(&[(2, 9)]), SealIndex(9), Some(&[])), RestoreStage::Listening);
+        assert_eq!(stage(&needed(&[(2, 10)]), SealIndex(9), Some(&[])), RestoreStage::Fetching);
+        assert_eq!(stage(&needed(&[(2, 9)]), SealIndex(10), Some(&[])), RestoreStage::SealLost);
     }
 
     #[test]
     fn only_the_owner_of_a_lone_voter_is_asked_whether_all_are_there() {
         let mut facts = facts(&[(2, 9), (3, 8)]);
-        assert_eq!(stage(&facts, 9, None), RestoreStage::Unconfirmed);
+        assert_eq!(stage(&facts, SealIndex(9), None), RestoreStage::Unconfirmed);
         facts.has_quorum_alone = false;
-        assert_eq!(stage(&facts, 9, None), RestoreStage::Listening);
+        assert_eq!(stage(&facts, SealIndex(9), None), RestoreStage::Listening);
     }
 }

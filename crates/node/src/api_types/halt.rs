@@ -3,7 +3,7 @@
 use hypernode_core::finality::halt::{HaltReason, HaltRecord};
 use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::checkpoint::{Checkpoint, Voter};
-use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::clock::{SealIndex, Timestamp};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::seal::Quorum;
 use hypernode_core::types::{codec, hex};
@@ -26,7 +26,7 @@ pub struct Evidence {
     pub message: String,
     pub at: Timestamp,
     /// The index of the seal at which the node halted.
-    pub index: u64,
+    pub index: SealIndex,
     /// The certificate that the node holds or cannot follow, and then any that conflicts with it.
     pub certificates: Vec<Quorum>,
     /// The checkpoint from the network file, if a conflict with it caused the halt.

@@ -1,5 +1,6 @@
 //! What the keepers of the restart keys sign and pass on: restarts and trust lists.
 
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::message::restart::Restart;
 use hypernode_core::types::name::Name;
@@ -76,5 +77,5 @@ pub struct MemberElsewhere {
     pub address: String,
     pub name: Option<Name>,
     /// The index of its last seal.
-    pub seal: u64,
+    pub seal: SealIndex,
 }

@@ -2,7 +2,7 @@
 
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::checkpoint::Checkpoint;
-use hypernode_core::types::clock::{Height, Round};
+use hypernode_core::types::clock::{Height, Round, SealIndex};
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::network::Listed;
 use serde::{Deserialize, Serialize};
@@ -12,7 +12,7 @@ use super::VoterDocument;
 /// A checkpoint for the network file (`hypernode.checkpoint/1`): 1.5 MiB with 4,096 voters.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct ListingDocument {
-    pub index: u64,
+    pub index: SealIndex,
     /// The checkpoint's hash, by which operators can check that they list the same one.
     pub id: Hash,
     pub round: Round,

@@ -9,7 +9,7 @@ use hypernode_core::homes::line::HomeLine;
 use hypernode_core::node::{Node, OutageView};
 use hypernode_core::report::ages::idle_ms_until_next_beat;
 use hypernode_core::report::health::Verdict;
-use hypernode_core::types::clock::{Height, Now, Round, Slot, Timestamp};
+use hypernode_core::types::clock::{Height, Now, Round, SealIndex, Slot, Timestamp};
 use hypernode_core::types::memo::Memo;
 use hypernode_core::types::name::title;
 use hypernode_core::types::network::{Network, Source};
@@ -63,9 +63,9 @@ pub(crate) struct OverviewDocument {
 pub(crate) struct OverviewCache {
     pub attendance: AttendanceCache,
     /// By the index of the signed seal, and the seal whose names they have.
-    signers: Memo<(u64, SealRef), Vec<String>>,
+    signers: Memo<(SealIndex, SealRef), Vec<String>>,
     /// By the tip, the index of the newest seal, the slot, and a period of time.
-    round: Memo<(Point, u64, Option<Slot>, u64), RoundView>,
+    round: Memo<(Point, SealIndex, Option<Slot>, u64), RoundView>,
 }
 
 /// A block or a vote that this node has sent or received.
@@ -89,7 +89,7 @@ pub(crate) enum TrafficKind {
 
 #[derive(Debug, Serialize)]
 struct SealView {
-    index: u64,
+    index: SealIndex,
     round: Round,
     height: Height,
     delay_ms: Option<u64>,
@@ -226,7 +226,7 @@ impl OverviewDocument {
         OverviewDocument {
             text_max: if status.beats.is_some() { LONG_CONTENT_MAX } else { CONTENT_MAX },
             height: status.tip.point.height,
-            seal: (seal.index > 0).then_some(SealView {
+            seal: (seal.index > SealIndex::GENESIS).then_some(SealView {
                 index,
                 round: seal.round,
                 height: seal.final_height(),
@@ -274,7 +274,7 @@ impl OverviewCache {
 }
 
 /// The first of those who have signed a seal.
-fn list_signers(db: &dyn DbView, node: &Node, index: u64) -> Vec<String> {
+fn list_signers(db: &dyn DbView, node: &Node, index: SealIndex) -> Vec<String> {
     let names = MemberNames::of(node.network());
     let voters = SealDocument::at(db, node.names(), index).map(|seal| seal.voters);
     let signers = voters.iter().flatten().filter(|voter| voter.signed == Some(true));

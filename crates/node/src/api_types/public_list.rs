@@ -14,7 +14,7 @@ use hypernode_core::contract::tables::DbView;
 use hypernode_core::node::Node;
 use hypernode_core::rules::registry::WEIGHT_MAX;
 use hypernode_core::types::checkpoint::{REGISTRY_MAX, Registered};
-use hypernode_core::types::clock::{DAY_MS, Round, Slot, Timestamp};
+use hypernode_core::types::clock::{DAY_MS, Round, SealIndex, Slot, Timestamp};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::point::SealRef;
 use hypernode_core::types::pow::{PowAddress, coins};
@@ -199,7 +199,7 @@ impl PublicList {
         let seal = node.newest_seal();
         let state = node.sealed_state();
         // Seal 0 is the genesis, which closes no round.
-        let round = (seal.index > 0).then_some(state.round);
+        let round = (seal.index > SealIndex::GENESIS).then_some(state.round);
         let sealed_at = round.map(|round| network.clock.end_of_forging(round));
 
         // Add up each member's shares over the last `DAYS` days, including the day of the seal.

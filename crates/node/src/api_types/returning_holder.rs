@@ -6,6 +6,7 @@
 
 use hypernode_core::contract::status::Status;
 use hypernode_core::report::holder::{HolderStatus, Stage};
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::sign::UnprovenReason;
 
 /// Takes the transaction out of the answers, until a seal or a fresh ledger says that it is needed.
@@ -13,7 +14,7 @@ pub(crate) fn withhold_registration(holder: &mut HolderStatus, status: &Status) 
     let signed = &status.sign_state;
     let is_restored = signed.reason == Some(UnprovenReason::Missing);
     let has_signed = signed.vote.is_some() || signed.block.is_some();
-    let lacks_chain = status.seal.index == 0 || status.sync.behind;
+    let lacks_chain = status.seal.index == SealIndex::GENESIS || status.sync.behind;
     let may_be_registered = match holder.registration.stage {
         Stage::Unknown => is_restored || has_signed && lacks_chain,
         Stage::NotSent | Stage::Founder => is_restored && holder.ledger.fresh != Some(true),

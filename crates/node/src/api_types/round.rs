@@ -13,7 +13,7 @@ use hypernode_core::rules::plan::Plan;
 use hypernode_core::rules::sealed::Anchor;
 use hypernode_core::search::scan::tip_height;
 use hypernode_core::types::address::Address;
-use hypernode_core::types::clock::{Clock, Height, Round, Slot, Timestamp};
+use hypernode_core::types::clock::{Clock, Height, Round, SealIndex, Slot, Timestamp};
 use hypernode_core::types::hash::BlockHash;
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{Network, TestKind};
@@ -75,7 +75,7 @@ pub struct RoundDocument {
     pub forged_until: Timestamp,
     pub ends_at: Timestamp,
     /// The index of the seal from which jurors and tests are drawn; null if its state is pruned.
-    pub drawn_from: Option<u64>,
+    pub drawn_from: Option<SealIndex>,
     /// Whether a round seal has closed it, so that it gets no more blocks.
     pub sealed: bool,
     pub blocks: u32,

@@ -9,7 +9,7 @@ use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::rules::sealed::Anchor;
 use hypernode_core::types::block::genesis;
 use hypernode_core::types::checkpoint::{Checkpoint, Voter};
-use hypernode_core::types::clock::{Height, Round, Timestamp};
+use hypernode_core::types::clock::{Height, Round, SealIndex, Timestamp};
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::Name;
@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Serialize, Deserialize)]
 pub struct SealDocument {
     /// Seal 0 is genesis.
-    pub index: u64,
+    pub index: SealIndex,
     /// The hash of the seal's checkpoint, by which blocks refer to it.
     pub id: Hash,
     pub round: Round,
@@ -72,8 +72,8 @@ pub struct VoterDocument {
 
 impl SealDocument {
     /// Reads the seal with this index, or returns `None` if the node does not have it.
-    pub(crate) fn at(db: &dyn DbView, names: Names<'_>, index: u64) -> Option<SealDocument> {
-        if index == 0 {
+    pub(crate) fn at(db: &dyn DbView, names: Names<'_>, index: SealIndex) -> Option<SealDocument> {
+        if index == SealIndex::GENESIS {
             return Some(SealDocument::for_genesis(names));
         }
 
@@ -107,15 +107,15 @@ impl SealDocument {
     }
 
     /// The index of the newest seal; 0 before the first.
-    pub(crate) fn newest(db: &dyn DbView) -> u64 {
+    pub(crate) fn newest(db: &dyn DbView) -> SealIndex {
         let last = tables::last_seal(db).ok().flatten();
-        last.map_or(0, |stored| stored.checkpoint().index)
+        last.map_or(SealIndex::GENESIS, |stored| stored.checkpoint().index)
     }
 
     fn for_genesis(names: Names<'_>) -> SealDocument {
         let state = Anchor::genesis(names.network).state;
         let point = genesis(names.network);
-        let checkpoint = state.checkpoint(0, point.height, point.hash);
+        let checkpoint = state.checkpoint(SealIndex::GENESIS, point.height, point.hash);
         SealDocument::from_checkpoint(&checkpoint, &state.voters, names)
     }
 
@@ -174,7 +174,7 @@ mod tests {
     fn checkpoint(before: &Checkpoint, voters: &[Voter]) -> Checkpoint {
         let index = before.index + 1;
         let block = BlockHash(hash("test", &[&index.to_be_bytes()]));
-        let (round, height, voters) = (Round(index), Height(index), voters_digest(voters));
+        let (round, height, voters) = (Round(index.0), Height(index.0), voters_digest(voters));
         Checkpoint { index, round, height, block, voters, ..*before }
     }
 
@@ -192,7 +192,7 @@ mod tests {
         for (certificate, voters) in certificates.into_iter().zip([Some(fewer), None]) {
             let index = certificate.checkpoint.index;
             let seal = Seal { certificate, registry: None, voters };
-            let stored = StoredSeal { seal, registry_at: 0, voters_at: 1 };
+            let stored = StoredSeal { seal, registry_at: SealIndex(0), voters_at: SealIndex(1) };
             overlay.put(Table::Seals, tables::index_key(index), &stored);
         }
         network.checkpoints = vec![Listed::new(second)];
@@ -216,8 +216,10 @@ mod tests {
             .collect();
         let addresses =
             |of: &[VoterDocument]| of.iter().map(|voter| voter.address.clone()).collect::<Vec<_>>();
-        assert_eq!(SealDocument::newest(&disk), 2);
-        let seal = |index| SealDocument::at(&disk, Names { network: &network, state: None }, index);
+        assert_eq!(SealDocument::newest(&disk), SealIndex(2));
+        let seal = |index| {
+            SealDocument::at(&disk, Names { network: &network, state: None }, SealIndex(index))
+        };
 
         let first = seal(1).expect("it is there");
         let certificate = first.certificate.expect("it has one");

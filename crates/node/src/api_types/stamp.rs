@@ -2,7 +2,7 @@
 
 use hypernode_core::rules::proof::Proven;
 use hypernode_core::search::record::NewRecord;
-use hypernode_core::types::clock::{Slot, Timestamp};
+use hypernode_core::types::clock::{SealIndex, Slot, Timestamp};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::Name;
@@ -21,7 +21,7 @@ pub struct Verified {
     writer_address: String,
     writer_name: Option<Name>,
     /// The index of the seal that covers the record.
-    seal: u64,
+    seal: SealIndex,
     seal_id: Hash,
     /// When the round of the covering seal began.
     sealed_round_began: Timestamp,

@@ -12,7 +12,7 @@ use hypernode_core::contract::tables;
 use hypernode_core::retention::export::Export;
 use hypernode_core::retention::extent::GapFinder;
 use hypernode_core::retention::item::{Item, Position};
-use hypernode_core::types::clock::Height;
+use hypernode_core::types::clock::{Height, SealIndex};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::network::Network;
 use serde::{Deserialize, Serialize};
@@ -52,7 +52,7 @@ struct Index {
 #[derive(Debug, Serialize)]
 pub struct Pushed {
     /// The newest seal in the archive, and its height.
-    pub seal: u64,
+    pub seal: SealIndex,
     pub height: Height,
     /// The segments in the archive.
     pub segments: usize,

@@ -6,7 +6,7 @@
 
 use argon2::Params;
 use chacha20poly1305::{AeadInOut, ChaCha20Poly1305, KeyInit, Nonce};
-use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::clock::{SealIndex, Timestamp};
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::hex;
 use hypernode_core::types::host_port::HostPort;
@@ -38,7 +38,7 @@ pub struct Backup {
     /// The text of the network file.
     pub network: String,
     /// The index of the newest round seal.
-    pub seal: u64,
+    pub seal: SealIndex,
     pub name: Option<String>,
     /// The names of the other members. Empty on a public network.
     pub others: Vec<String>,

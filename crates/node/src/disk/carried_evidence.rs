@@ -7,6 +7,7 @@ use std::io;
 use std::path::Path;
 
 use hypernode_core::contract::tables::{self, Batch, DbView, Table};
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::codec;
 use hypernode_core::types::evidence::Evidence;
 use serde::{Deserialize, Serialize};
@@ -24,7 +25,7 @@ pub(crate) struct CarriedEvidence(Vec<Evidence>);
 
 impl CarriedEvidence {
     pub(crate) fn gather(db: &dyn DbView) -> CarriedEvidence {
-        let conflicts = tables::conflict_key(0);
+        let conflicts = tables::conflict_key(SealIndex::GENESIS);
         let rows = tables::entries(db, Table::Evidence, Vec::new());
         let offences = rows.take_while(|(key, _)| *key < conflicts);
         CarriedEvidence(offences.filter_map(|(_, value)| tables::parse(&value)).collect())
@@ -57,6 +58,7 @@ impl CarriedEvidence {
 
 #[cfg(test)]
 mod tests {
+    use hypernode_core::types::clock::SealIndex;
     use hypernode_core::types::hash::Hash;
     use hypernode_core::types::key::{SecretKey, Verifier};
     use hypernode_core::types::network::Network;
@@ -68,7 +70,8 @@ mod tests {
     fn evidence_reaches_the_new_database_and_its_file_goes() {
         let (network, key) = (Network::test(), SecretKey::from_seed([5; 32]));
         let verifier = Verifier::remembering(8);
-        let vote = |value| Vote::sign((7, 0, Step::Commit), value, &key, &network, &verifier);
+        let vote =
+            |value| Vote::sign((SealIndex(7), 0, Step::Commit), value, &key, &network, &verifier);
         let evidence = Evidence::of_votes(&vote(None), &vote(Some(Hash([1; 32])))).unwrap();
         let dir = tempfile::tempdir().unwrap();
         CarriedEvidence(vec![evidence.clone()]).write(dir.path()).unwrap();

@@ -202,7 +202,7 @@ mod tests {
     #[test]
     fn restarts_outlast_an_empty_database_and_the_oldest_make_room() {
         let indices =
-            |it: &RecoveryState| Vec::from_iter(it.restarts.iter().map(|it| it.checkpoint.index));
+            |it: &RecoveryState| Vec::from_iter(it.restarts.iter().map(|it| it.checkpoint.index.0));
         let mut recovery_state = RecoveryState::default();
 
         assert!(recovery_state.add_restarts(vec![restart(1, 1), restart(2, 1)]));

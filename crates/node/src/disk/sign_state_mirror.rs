@@ -63,7 +63,7 @@ fn checksum(bytes: &[u8]) -> [u8; CHECKSUM_BYTES] {
 
 #[cfg(test)]
 mod tests {
-    use hypernode_core::types::clock::{Round, Slot};
+    use hypernode_core::types::clock::{Round, SealIndex, Slot};
     use hypernode_core::types::hash::{BlockHash, Hash};
     use hypernode_core::types::seal::Step;
     use hypernode_core::types::sign::Lock;
@@ -73,7 +73,7 @@ mod tests {
     #[test]
     fn mirror_of_other_key_or_damaged_mirror_is_ignored() {
         let block = BlockRecord { round: Round(7), slot: Slot(3), hash: BlockHash(Hash([9; 32])) };
-        let (index, view, step, value) = (8, 2, Step::Commit, Some(Hash([5; 32])));
+        let (index, view, step, value) = (SealIndex(8), 2, Step::Commit, Some(Hash([5; 32])));
         let lock = Some(Lock { view, value: Hash([5; 32]) });
         let vote = VoteRecord { index, view, step, value, lock };
         let state = SignState { block: Some(block), vote: Some(vote), ..SignState::default() };

@@ -8,6 +8,7 @@ use std::path::Path;
 
 use hypernode_core::contract::event::RestoredKey;
 use hypernode_core::contract::tables;
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::sign::{ProtectionState, SignState, UnprovenReason};
 
@@ -69,7 +70,7 @@ pub(super) fn wait_if_all_is_lost(
         log::warn!(
             "sign state and chain are both lost: nothing is signed until other members answer"
         );
-        pending.wait.get_or_insert(RestoredKey::new(0, None));
+        pending.wait.get_or_insert(RestoredKey::new(SealIndex::GENESIS, None));
     }
 
     // The operator's `sign-state wait` ends the saved wait only if the chain is still there.

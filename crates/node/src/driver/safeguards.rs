@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use hypernode_core::coin::restarts::stored_restarts;
 use hypernode_core::node::Node;
-use hypernode_core::types::clock::{DAY_MS, Monotonic};
+use hypernode_core::types::clock::{DAY_MS, Monotonic, SealIndex};
 
 use crate::disk::key_copy::KeyFiles;
 use crate::disk::recovery_state::RecoveryState;
@@ -41,7 +41,7 @@ pub(super) struct Safeguards {
     is_unsaved: bool,
     rescue: Option<Rescue>,
     /// The numbers of the trust list and of the seal at the last check.
-    checked: (u32, u64),
+    checked: (u32, SealIndex),
     next_check_at: Monotonic,
     next_hosts_at: Monotonic,
     has_started: bool,
@@ -60,7 +60,7 @@ impl Safeguards {
             recovery_state,
             is_unsaved: false,
             rescue,
-            checked: (0, 0),
+            checked: (0, SealIndex::GENESIS),
             next_check_at: Monotonic(0),
             next_hosts_at: Monotonic(FIRST_HOSTS_MS),
             has_started: false,

@@ -2,6 +2,7 @@
 //! failing card is the best reason for a backup, and the core cannot be opened on it again.
 
 use hypernode_core::node::Node;
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::title;
@@ -13,7 +14,7 @@ pub(crate) struct BackupFacts {
     /// The text of the network file, with the trust list and the restarts that the node follows.
     pub network: String,
     /// The index of a round seal that the network is known to have reached.
-    pub seal: u64,
+    pub seal: SealIndex,
     pub name: Option<String>,
     /// The names of the other members. Empty on a public network.
     pub others: Vec<String>,
@@ -49,6 +50,6 @@ impl BackupFacts {
     /// The newest seal of a failing node may be neither saved nor sent. A restored board would wait
     /// for it in vain, so this names the one before.
     pub(super) fn of_failing(node: &Node) -> BackupFacts {
-        BackupFacts { seal: node.newest_seal().index.saturating_sub(1), ..BackupFacts::of(node) }
+        BackupFacts { seal: node.newest_seal().index.previous(), ..BackupFacts::of(node) }
     }
 }

@@ -78,6 +78,7 @@ fn is_same_subject(one: &Input, other: &Input) -> bool {
 #[cfg(test)]
 mod tests {
     use hypernode_core::contract::event::{IntendedRegistration, RestoredKey};
+    use hypernode_core::types::clock::SealIndex;
     use hypernode_core::types::key::PublicKey;
     use hypernode_core::types::network::Network;
     use hypernode_core::types::network::trust_list::{SignedList, TrustList};
@@ -101,7 +102,7 @@ mod tests {
 
     #[test]
     fn setting_is_queued_again_only_if_it_has_changed() {
-        let key = |seal| Input::RestoredKey(RestoredKey::new(seal, None));
+        let key = |seal| Input::RestoredKey(RestoredKey::new(SealIndex(seal), None));
         let registration = Input::Registration(IntendedRegistration::default());
         let mut queue = InputQueue::default();
 
@@ -125,7 +126,7 @@ mod tests {
 
         for index in [1, 2, 2] {
             let mut restart = document.restart.clone();
-            restart.checkpoint.index = index;
+            restart.checkpoint.index = SealIndex(index);
             queue.push(Input::Restart(Box::new(restart)));
         }
 

@@ -7,7 +7,7 @@ use hypernode_core::contract::event::{Input, PeerId};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::tables::{Batch, Table};
 use hypernode_core::report::judge::judge;
-use hypernode_core::types::clock::{DAY_MS, Height, Round, Slot};
+use hypernode_core::types::clock::{DAY_MS, Height, Round, SealIndex, Slot};
 use hypernode_core::types::hash::BlockHash;
 use hypernode_core::types::message::ByeReason;
 use hypernode_core::types::point::Point;
@@ -61,7 +61,7 @@ fn record(slot: u32, byte: u8) -> Output {
 }
 
 fn vote(view: u32) -> VoteRecord {
-    VoteRecord { index: 1, view, step: SealStep::Prepare, value: None, lock: None }
+    VoteRecord { index: SealIndex(1), view, step: SealStep::Prepare, value: None, lock: None }
 }
 
 fn persist(key: &[u8]) -> Output {
@@ -180,7 +180,7 @@ fn every_setting_is_in_force_after_a_storage_failure() {
         assert!(node.restore_progress().is_some());
     };
     apply(&mut engine, 7);
-    engine.set_restored_key(Some(RestoredKey::new(5, None)));
+    engine.set_restored_key(Some(RestoredKey::new(SealIndex(5), None)));
     wake(&mut engine, now(1));
     assert_in_force(&engine, now(1), 7);
 
@@ -293,13 +293,13 @@ fn node_whose_map_is_full_goes_on_once_it_may_prune() {
             .iter()
             .any(|it| it.code == "disk_fills");
         (full, warned_at) =
-            (status.seal.index, warned_at.or(is_warned.then_some(status.seal.index)));
+            (status.seal.index.0, warned_at.or(is_warned.then_some(status.seal.index.0)));
     }
     assert!(engine.node().err().unwrap().cause.contains("is full"));
     assert!(warned_at.is_some_and(|it| it < full / 2), "{warned_at:?} {full}");
     engine.set_keep(Keep::For(3_600_000));
     let mut status = std::iter::repeat_with(|| step(&mut engine)).find_map(|it| it).unwrap();
-    while status.seal.index < 3 * full {
+    while status.seal.index < SealIndex(3 * full) {
         status = step(&mut engine).expect("it never fails again");
     }
     assert!(status.disk.unwrap().used_bytes < 1 << 20);

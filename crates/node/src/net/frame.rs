@@ -156,7 +156,7 @@ impl FrameDecoder {
 
 #[cfg(test)]
 mod tests {
-    use hypernode_core::types::clock::{Height, Round};
+    use hypernode_core::types::clock::{Height, Round, SealIndex};
     use hypernode_core::types::hash::{BlockHash, Hash};
     use hypernode_core::types::point::Point;
     use proptest::prelude::*;
@@ -206,7 +206,7 @@ mod tests {
 
         let hash = Hash([0xff; 32]);
         let checkpoint = Checkpoint {
-            index: u64::MAX,
+            index: SealIndex::MAX,
             round: Round(u64::MAX),
             height: Height(u64::MAX),
             block: BlockHash(hash),
@@ -221,7 +221,7 @@ mod tests {
         assert_eq!(votes.len(), REGISTRY_MAX);
         let quorum = Quorum::new(checkpoint, u32::MAX, &votes);
         let vote = Vote {
-            index: u64::MAX,
+            index: SealIndex::MAX,
             view: u32::MAX,
             step: Step::Propose,
             value: Some(Hash([0xff; 32])),

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use hypernode_core::contract::note::{Note, Ruling};
 use hypernode_core::rules::names::Names;
-use hypernode_core::types::clock::Monotonic;
+use hypernode_core::types::clock::{Monotonic, SealIndex};
 use hypernode_core::types::evidence::Offence;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::{Name, title};
@@ -348,7 +348,7 @@ fn join_request_line(name: Name, inviter: PublicKey) -> String {
     format!("{name} would like to join, with an invitation of {inviter:?}: see `hypernode members`")
 }
 
-fn seal_conflict_line(index: u64, ruling: Ruling) -> String {
+fn seal_conflict_line(index: SealIndex, ruling: Ruling) -> String {
     let certified = format!("two checkpoints are certified for seal {index}");
     match ruling {
         Ruling::Halts => format!("{certified}: we halt"),
@@ -359,7 +359,7 @@ fn seal_conflict_line(index: u64, ruling: Ruling) -> String {
     }
 }
 
-fn discarded_seals_line(index: u64) -> String {
+fn discarded_seals_line(index: SealIndex) -> String {
     format!(
         "seal {index} and those after it are not of the listed checkpoint's chain: asking others"
     )

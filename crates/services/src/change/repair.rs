@@ -11,7 +11,7 @@ use hypernode_cli_support::error::CommandError;
 use hypernode_cli_support::input::config::Layers;
 use hypernode_cli_support::input::{file, secret, sign_state};
 use hypernode_core::contract::event::RestoredKey;
-use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::clock::{SealIndex, Timestamp};
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::sign::{ProtectionState, SignState, UnprovenReason};
 use hypernode_node::disk::file_io::read_small;
@@ -95,8 +95,10 @@ pub(crate) fn begin_wait(layers: &Layers, has_kept_chain: bool) -> Result<(), Co
         // A wait from before, such as that of a restored backup, is not shortened.
         pending.has_kept_chain =
             has_kept_chain && (pending.wait.is_none() || pending.has_kept_chain);
-        pending.wait =
-            Some(RestoredKey::new(pending.wait.as_ref().map_or(0, |wait| wait.seal), None));
+        pending.wait = Some(RestoredKey::new(
+            pending.wait.as_ref().map_or(SealIndex::GENESIS, |wait| wait.seal),
+            None,
+        ));
     })
 }
 

@@ -7,7 +7,7 @@ use hypernode_cli_support::text::output::shorten_address;
 use hypernode_core::contract::status::{Duty, OpenSeal, Status};
 use hypernode_core::report::health::Health;
 use hypernode_core::types::address::Address;
-use hypernode_core::types::clock::{Round, Slot, Timestamp};
+use hypernode_core::types::clock::{Round, SealIndex, Slot, Timestamp};
 use hypernode_core::types::hash::BlockHash;
 use hypernode_core::types::name::title;
 use hypernode_core::types::network::Network;
@@ -241,7 +241,7 @@ impl Observations {
     /// The late seal, as seen by the node in the highest view, and the names of the voters whose
     /// votes it lacks.
     pub(crate) fn late_seal_and_missing_voters(&self) -> Option<(&OpenSeal, Vec<String>)> {
-        let sealed = self.seals.newest().map_or(0, |seal| seal.index);
+        let sealed = self.seals.newest().map_or(SealIndex::GENESIS, |seal| seal.index);
         let statuses = self.statuses.iter().flatten();
         let open = statuses.filter_map(|status| status.seal.open.as_ref());
         let late = open.filter(|open| open.late && open.index > sealed);

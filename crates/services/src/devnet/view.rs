@@ -11,7 +11,7 @@ use hypernode_cli_support::text::{seal, wrap};
 use hypernode_core::contract::status::Status;
 use hypernode_core::report::health::Health;
 use hypernode_core::report::holder::Stage;
-use hypernode_core::types::clock::{Clock, Round, Slot, Timestamp};
+use hypernode_core::types::clock::{Clock, Round, SealIndex, Slot, Timestamp};
 use hypernode_node::api_types::RecentBlock;
 use hypernode_node::telemetry::nonblocking_writer::{LineWriter, NonblockingWriter};
 use hypernode_units::duration::{format_precise, words};
@@ -48,7 +48,7 @@ pub(crate) struct DevnetView {
     readiness: &'static str,
     title: String,
     /// The index and the missing voters of the late seal that was reported last.
-    reported_missing_voters: Option<(u64, Vec<String>)>,
+    reported_missing_voters: Option<(SealIndex, Vec<String>)>,
     /// The steps that the new board of a coin's devnet has taken.
     story: Vec<String>,
     /// The coins for each unit of weight, if the network has a ledger.

@@ -4,6 +4,7 @@ use std::io;
 
 use hypernode_cli_support::error::CommandError;
 use hypernode_cli_support::input::secret;
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::network::Network;
 use hypernode_node::disk::backup_file::{Backup, BackupError};
 use hypernode_node::disk::file_io::default_unless_shortage;
@@ -40,7 +41,7 @@ pub(super) fn gather(board: &Board<'_>) -> Result<Backup, CommandError> {
         settings: saved.for_backup(&configured),
         payouts: if_readable(payout_file::read(&data_dir))?.map(PayoutBook::into_backup),
         // A board that is still being restored passes on what its own backup has brought.
-        seal: pending.wait.map_or(0, |wait| wait.seal),
+        seal: pending.wait.map_or(SealIndex::GENESIS, |wait| wait.seal),
         monitors: pending.monitors,
         name: None,
         others: Vec::new(),

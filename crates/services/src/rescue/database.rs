@@ -7,6 +7,7 @@ use hypernode_cli_support::error::CommandError;
 use hypernode_cli_support::exit::Exit;
 use hypernode_cli_support::input::config::Layers;
 use hypernode_cli_support::input::file;
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::PublicKey;
 use hypernode_node::disk::file_io::is_shortage;
@@ -59,7 +60,8 @@ pub(super) fn check(layers: &Layers) -> Checked {
         Ok(Inspection { flaws, sealed, .. }) => {
             // The node copes with a damaged journal by itself.
             let Some(flaw) = flaws.kept.iter().find(|flaw| flaw.table != "journal") else {
-                let has_seals = sealed.is_some_and(|(seal_index, _)| seal_index > 0);
+                let has_seals =
+                    sealed.is_some_and(|(seal_index, _)| seal_index > SealIndex::GENESIS);
                 return Checked { check: Check::Intact { has_seals }, failure: None };
             };
             let key = flaw.key.as_ref().map_or(String::new(), |key| format!(", {key}"));

@@ -14,6 +14,7 @@ use std::collections::BTreeSet;
 
 use hypernode_core::report::health::Health;
 use hypernode_core::report::reasons::{AlertKind, ReasonKind};
+use hypernode_core::types::clock::SealIndex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -66,9 +67,9 @@ pub(crate) struct NodeReport {
 pub(crate) struct CoinReport {
     pub round_ms: u64,
     pub is_voter: bool,
-    pub newest_seal: u64,
+    pub newest_seal: SealIndex,
     /// The seal on which the node's key has last voted, or 0.
-    pub last_vote: u64,
+    pub last_vote: SealIndex,
     /// Whether the node says that it has not voted since its start.
     pub awaits_vote: bool,
 }
@@ -92,7 +93,7 @@ pub struct Baseline {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Voting {
     pub round_ms: u64,
-    last_vote: u64,
+    last_vote: SealIndex,
 }
 
 impl Look {
@@ -183,8 +184,8 @@ impl CoinReport {
         Some(CoinReport {
             is_voter: status["holder"]["registration"]["voting"].as_bool()?,
             round_ms: status["round_ms"].as_u64()?,
-            newest_seal: status["seal"]["index"].as_u64()?,
-            last_vote: status["sign_state"]["vote"]["index"].as_u64().unwrap_or(0),
+            newest_seal: SealIndex(status["seal"]["index"].as_u64()?),
+            last_vote: SealIndex(status["sign_state"]["vote"]["index"].as_u64().unwrap_or(0)),
             awaits_vote: status["beats"]["awaits_vote"] == true,
         })
     }
@@ -232,7 +233,7 @@ impl Voting {
     /// `None` unless the node has voted on one of the last two seals, and seals still come.
     fn of(node: &NodeReport) -> Option<Voting> {
         let CoinReport { round_ms, is_voter, newest_seal, last_vote, .. } = node.coin?;
-        let has_voted_lately = last_vote > 0 && last_vote + 1 >= newest_seal;
+        let has_voted_lately = last_vote > SealIndex::GENESIS && last_vote + 1 >= newest_seal;
         let is_voting = is_voter && has_voted_lately && node.health == Health::Healthy;
         is_voting.then_some(Voting { round_ms, last_vote })
     }

@@ -15,6 +15,7 @@ use std::rc::Rc;
 
 use hypernode_core::contract::event::{Output, PeerId};
 use hypernode_core::types::checkpoint::Checkpoint;
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::message::PeerMessage;
@@ -80,7 +81,7 @@ impl Coalition {
     /// Signs a vote for `value` with every key of the coalition.
     pub(crate) fn sign_votes(
         &self,
-        step: (u64, u32, Step),
+        step: (SealIndex, u32, Step),
         value: Option<Hash>,
         view: &HostView,
     ) -> Vec<Vote> {
@@ -102,7 +103,7 @@ impl Coalition {
         };
         let index = proposal.vote.index;
         let Some(hidden) = view.oracle.get(&point.hash) else { return false };
-        let before = view.oracle.seals_at(index.saturating_sub(1)).find(|seal| {
+        let before = view.oracle.seals_at(index.previous()).find(|seal| {
             view.oracle.chain_contains(&point.hash, &seal.checkpoint.point())
                 && seal.may_precede(hidden.round)
         });

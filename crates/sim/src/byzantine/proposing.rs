@@ -10,7 +10,7 @@ use std::rc::Rc;
 use hypernode_core::contract::event::{Output, PeerId};
 use hypernode_core::types::block::{Block, messages_root};
 use hypernode_core::types::checkpoint::Checkpoint;
-use hypernode_core::types::clock::{Slot, Timestamp};
+use hypernode_core::types::clock::{SealIndex, Slot, Timestamp};
 use hypernode_core::types::hash::{BlockHash, Hash, TxId};
 use hypernode_core::types::header::Header;
 use hypernode_core::types::key::SecretKey;
@@ -101,9 +101,9 @@ pub(crate) struct ByzantineProposer {
     /// The node's last block, which waits for its proposal.
     held_back: Option<Block>,
     /// What the halves get, by index and view. `None` if the node's proposal is left alone.
-    offers: BTreeMap<(u64, u32), Option<[Offer; 2]>>,
+    offers: BTreeMap<(SealIndex, u32), Option<[Offer; 2]>>,
     /// The instances and views whose proposals were copied.
-    copied: BTreeSet<(u64, u32)>,
+    copied: BTreeSet<(SealIndex, u32)>,
     /// The blocks that nobody can fetch from this host.
     withheld_blocks: BTreeSet<BlockHash>,
     /// The made-up messages that one half of the peers can fetch.
@@ -369,7 +369,7 @@ impl ByzantineProposer {
         Rc::new(PeerMessage::Proposal(Box::new(Proposal { vote, checkpoint, prepared: None })))
     }
 
-    fn sign(&self, position: (u64, u32, Step), value: Option<Hash>, view: &HostView) -> Vote {
+    fn sign(&self, position: (SealIndex, u32, Step), value: Option<Hash>, view: &HostView) -> Vote {
         let network = &view.participants.network;
         let verifier = &view.participants.verifier;
         Vote::sign(position, value, &self.key, network, verifier)

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use hypernode_core::contract::event::{Output, PeerId};
 use hypernode_core::contract::tables::{self, MainRecord, Table};
 use hypernode_core::types::checkpoint::Checkpoint;
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::message::{PeerMessage, VOTES_MAX};
@@ -45,9 +46,9 @@ pub(crate) struct ByzantineVoter {
     /// The number of the last fork attack that this voter took part in.
     last_attack_number: u64,
     /// The ids of the checkpoints that were proposed, by seal index.
-    proposed_ids_by_index: BTreeMap<u64, BTreeSet<Hash>>,
+    proposed_ids_by_index: BTreeMap<SealIndex, BTreeSet<Hash>>,
     /// The votes of each peer that have already been echoed.
-    echoed_votes: BTreeSet<(PeerId, u64, u32, Step, Option<Hash>)>,
+    echoed_votes: BTreeSet<(PeerId, SealIndex, u32, Step, Option<Hash>)>,
 }
 
 impl ByzantineVoter {
@@ -203,7 +204,7 @@ impl ByzantineVoter {
         }
     }
 
-    fn sign(&self, step: (u64, u32, Step), value: Option<Hash>, view: &HostView) -> Vote {
+    fn sign(&self, step: (SealIndex, u32, Step), value: Option<Hash>, view: &HostView) -> Vote {
         Vote::sign(step, value, &self.key, &view.participants.network, &view.participants.verifier)
     }
 
@@ -228,7 +229,7 @@ impl ByzantineVoter {
         match self.rng.below(4) {
             0 => Vote { voter: other, ..*vote },
             1 => self.sign((index + 1, number, step), vote.value, view),
-            2 => self.sign((index.saturating_sub(1), number, step), vote.value, view),
+            2 => self.sign((index.previous(), number, step), vote.value, view),
             _ => {
                 let later = number + 1 + self.rng.below_u32(1000);
                 self.sign((index, later, step), None, view)

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 use hypernode_core::contract::event::Output;
 use hypernode_core::contract::tables::{self, Batch, Table};
-use hypernode_core::types::clock::{Round, Slot};
+use hypernode_core::types::clock::{Round, SealIndex, Slot};
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::point::Point;
 use hypernode_core::types::seal::Step;
@@ -56,7 +56,7 @@ impl InvariantChecker {
         });
         let tips = self.voting_tips(host, batch);
         let befores: Vec<ValidSeal> =
-            self.oracle.seals_at(record.index.saturating_sub(1)).cloned().collect();
+            self.oracle.seals_at(record.index.previous()).cloned().collect();
         if !self.is_prepared_block_stored(host, batch, &befores, value) {
             let name = format!("seal {} view {}", record.index, record.view);
             let what = format!("prepares {name} before the block is on its disk");
@@ -194,14 +194,13 @@ impl InvariantChecker {
         time: u64,
         host: &Host,
         tips: &[Point],
-        index: u64,
+        index: SealIndex,
         value: Hash,
     ) -> bool {
         let clock = self.participants.network.clock;
         let slots = u64::from(clock.slots + clock.seal_slots);
         let seal_ms = u64::from(clock.seal_slots) * clock.slot_ms;
-        let befores: Vec<ValidSeal> =
-            self.oracle.seals_at(index.saturating_sub(1)).cloned().collect();
+        let befores: Vec<ValidSeal> = self.oracle.seals_at(index.previous()).cloned().collect();
         let mut candidates: BTreeSet<(BlockHash, Hash)> = BTreeSet::new();
         for before in &befores {
             // Find the first unfinished round. Without a pace, a round is finished when its seal
@@ -252,11 +251,13 @@ mod tests {
     /// Builds a prepare of the correct checkpoint of `block`. `view` must be one that the run never
     /// reaches.
     fn prepare(world: &mut World, view: u32, block: &Point) -> (VoteRecord, Output) {
-        let genesis: Vec<ValidSeal> = world.checks.oracle.seals_at(0).cloned().collect();
+        let genesis: Vec<ValidSeal> =
+            world.checks.oracle.seals_at(SealIndex::GENESIS).cloned().collect();
         let before = genesis[0].checkpoint.id();
         let checkpoint = world.checks.oracle.checkpoints_at(&block.hash, &before)[0];
         let value = Some(checkpoint.id());
-        let record = VoteRecord { index: 1, view, step: Step::Prepare, value, lock: None };
+        let record =
+            VoteRecord { index: SealIndex(1), view, step: Step::Prepare, value, lock: None };
         (record, Output::Guard(SignRecord::Vote(record)))
     }
 
@@ -317,12 +318,15 @@ mod tests {
         world.run_until(later);
         let unheard = world.checks.votes.valid_prepares.len();
         assert!(
-            unheard > 0 && world.checks.count_voters_in_step(1, 0, Step::Prepare) == 0,
+            unheard > 0 && world.checks.count_voters_in_step(SealIndex(1), 0, Step::Prepare) == 0,
             "{unheard}"
         );
         world.heal_partition(&sides);
         world.run_until(later + round_ms(&world) / 2);
-        assert!(world.checks.count_voters_in_step(1, 0, Step::Prepare) > 0, "it was never said");
+        assert!(
+            world.checks.count_voters_in_step(SealIndex(1), 0, Step::Prepare) > 0,
+            "it was never said"
+        );
         assert_eq!(world.checks.violations, []);
     }
 }

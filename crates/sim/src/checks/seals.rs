@@ -10,6 +10,7 @@ use hypernode_core::finality::halt::{HaltReason, HaltRecord};
 use hypernode_core::retention::policy::DiskPressure;
 use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::types::checkpoint::Checkpoint;
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::evidence::Evidence;
 use hypernode_core::types::hash::{BlockHash, Hash, hash};
 use hypernode_core::types::seal::{Seal, Step};
@@ -22,7 +23,7 @@ use crate::participants::Participants;
 
 /// Identifies a consensus instance: the index and id of the listed checkpoint with new voters that
 /// it follows, and the seal's index.
-type ConsensusInstance = (Option<(u64, Hash)>, u64);
+type ConsensusInstance = (Option<(SealIndex, Hash)>, SealIndex);
 
 /// What hosts have sealed.
 #[derive(Default)]
@@ -39,7 +40,7 @@ pub(crate) struct SealTracker {
     /// stored it.
     pub decided: BTreeMap<Hash, (u32, u64)>,
     /// The checkpoints on each host's disk, by index.
-    stored_by_host: BTreeMap<usize, BTreeMap<u64, Checkpoint>>,
+    stored_by_host: BTreeMap<usize, BTreeMap<SealIndex, Checkpoint>>,
     /// For each host, the newest seal whose state it has computed.
     newest_adopted_by_host: BTreeMap<usize, Checkpoint>,
     restore_counts: BTreeMap<usize, u32>,
@@ -50,7 +51,7 @@ pub(crate) struct SealTracker {
 
 impl SealTracker {
     /// Indices for which two checkpoints are certified.
-    pub(crate) fn conflicting_indices(&self) -> impl Iterator<Item = u64> {
+    pub(crate) fn conflicting_indices(&self) -> impl Iterator<Item = SealIndex> {
         self.certified.iter().filter(|(_, ids)| ids.len() > 1).map(|((_, index), _)| *index)
     }
 
@@ -60,14 +61,18 @@ impl SealTracker {
     }
 
     /// The index of the seal that a host has to decide next.
-    pub(crate) fn next_seal_index(&self, host: usize) -> u64 {
+    pub(crate) fn next_seal_index(&self, host: usize) -> SealIndex {
         let newest = self.stored_by_host.get(&host).and_then(|held| held.last_key_value());
-        newest.map_or(0, |(newest, _)| *newest) + 1
+        newest.map_or(SealIndex::GENESIS, |(newest, _)| *newest) + 1
     }
 
     /// The highest seal index that any host has to decide next.
-    pub(crate) fn highest_open_index(&self) -> u64 {
-        self.stored_by_host.keys().map(|host| self.next_seal_index(*host)).max().unwrap_or(1)
+    pub(crate) fn highest_open_index(&self) -> SealIndex {
+        self.stored_by_host
+            .keys()
+            .map(|host| self.next_seal_index(*host))
+            .max()
+            .unwrap_or(SealIndex(1))
     }
 
     /// Views that all decisions took together.
@@ -168,8 +173,8 @@ impl InvariantChecker {
         key: &[u8],
         adopted: Option<&Checkpoint>,
     ) {
-        let Ok(number) = key.try_into().map(u64::from_be_bytes) else { return };
-        let adopted = adopted.map_or(0, |seal| seal.index);
+        let Ok(number) = key.try_into().map(SealIndex::from_be_bytes) else { return };
+        let adopted = adopted.map_or(SealIndex::GENESIS, |seal| seal.index);
         self.seals.stored_by_host.entry(index).or_default().remove(&number);
         let is_kept = host.honest && number >= Floor::of(&host.disk).seal;
         // A trust list may have voided the restart on which the seal rested.
@@ -230,7 +235,7 @@ impl InvariantChecker {
         if !host.honest {
             return;
         }
-        let Ok(number) = key.try_into().map(u64::from_be_bytes) else { return };
+        let Ok(number) = key.try_into().map(SealIndex::from_be_bytes) else { return };
         let Some(held) = self.seals.stored_by_host.get(&index) else { return };
         let Some(&checkpoint) = held.get(&number) else { return };
         if hash("state", &[value]) != checkpoint.state {
@@ -366,7 +371,7 @@ impl InvariantChecker {
     pub(super) fn reload_seals(&mut self, time: u64, index: usize, host: &Host) {
         let rows = host.disk.rows(Table::Seals);
         let stored: Vec<StoredSeal> = rows.filter_map(|(_, row)| tables::parse(row)).collect();
-        let now: BTreeMap<u64, Checkpoint> =
+        let now: BTreeMap<SealIndex, Checkpoint> =
             stored.iter().map(|seal| (seal.checkpoint().index, *seal.checkpoint())).collect();
         for seal in stored.iter().filter(|seal| seal.is_certified()) {
             self.check_certificate(time, index, host, &seal.seal);
@@ -381,7 +386,7 @@ impl InvariantChecker {
             self.blame(time, index, "has lost a seal over a restart");
         }
         let adopted = host.disk.rows(Table::States).filter_map(|(key, _)| {
-            let number = u64::from_be_bytes(key.as_slice().try_into().ok()?);
+            let number = SealIndex::from_be_bytes(key.as_slice().try_into().ok()?);
             now.get(&number).copied()
         });
         match adopted.last() {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hypernode_core::contract::tables;
 use hypernode_core::types::checkpoint::{Checkpoint, Voter};
-use hypernode_core::types::clock::Round;
+use hypernode_core::types::clock::{Round, SealIndex};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::PeerMessage;
@@ -20,7 +20,7 @@ use super::InvariantChecker;
 use crate::host::Host;
 
 /// Who votes, and for which index, view and step. Only one vote is allowed for each.
-pub(super) type VotePosition = (PublicKey, u64, u32, Step);
+pub(super) type VotePosition = (PublicKey, SealIndex, u32, Step);
 
 /// How often Byzantine voters have misbehaved in a run, by kind. A fault that did nothing would
 /// pass every check, so tests use these counts to confirm that the attack took place.
@@ -49,7 +49,7 @@ pub(crate) struct VoteTracker {
     pub(super) proposed_checkpoints: BTreeMap<Hash, Checkpoint>,
     /// Proposals by index, view and value: the views of the prepare quorums that they rest on, if
     /// any.
-    proposal_quorum_views: BTreeMap<(u64, u32, Hash), BTreeSet<Option<u32>>>,
+    proposal_quorum_views: BTreeMap<(SealIndex, u32, Hash), BTreeSet<Option<u32>>>,
 }
 
 impl VoteTracker {
@@ -65,7 +65,7 @@ impl VoteTracker {
     /// `own` counts even if it was never sent.
     fn has_prepare_quorum(
         &self,
-        index: u64,
+        index: SealIndex,
         view: u32,
         value: Hash,
         voters: &[Voter],
@@ -128,7 +128,7 @@ impl InvariantChecker {
     }
 
     /// How many voters have been heard to vote in a step of a view.
-    pub(crate) fn count_voters_in_step(&self, index: u64, view: u32, step: Step) -> usize {
+    pub(crate) fn count_voters_in_step(&self, index: SealIndex, view: u32, step: Step) -> usize {
         let positions = self.votes.sent_values.keys();
         positions
             .filter(|&&(_, its_index, its_view, its_step)| {
@@ -172,7 +172,9 @@ impl InvariantChecker {
                 self.blame(time, index, what);
             }
             // The vote replaces the lock of the instance before, which can then never run again.
-            None if record.index > 1 && tables::seal(&host.disk, record.index - 1).is_none() => {
+            None if record.index > SealIndex(1)
+                && tables::seal(&host.disk, record.index - 1).is_none() =>
+            {
                 let what = format!("notes {name} without the seal before on its disk");
                 self.blame(time, index, what);
             }
@@ -183,7 +185,7 @@ impl InvariantChecker {
     /// Checks that a host on a coin's network does not ask for a vote that it could not cast.
     pub(crate) fn on_heartbeat_recorded(&mut self, time: u64, index: usize, host: &Host) {
         // The newest seal may have come in this very event, and not be on disk yet.
-        let adopted = host.node().map_or(0, |node| node.newest_seal().index);
+        let adopted = host.node().map_or(SealIndex::GENESIS, |node| node.newest_seal().index);
         let open = self.seals.next_seal_index(index).max(adopted + 1);
         let has_voted_ahead = host.disk.signed.vote.is_some_and(|vote| vote.index > open);
         if host.honest && has_voted_ahead && self.participants.network.source == Source::Ledger {
@@ -317,7 +319,7 @@ impl InvariantChecker {
     fn may_have_proposed(&self, host: &Host, record: &VoteRecord, value: Hash) -> bool {
         let key = host.public_key();
         if self.oracle.may_propose_twice(record.index) {
-            let mut befores = self.oracle.seals_at(record.index.saturating_sub(1));
+            let mut befores = self.oracle.seals_at(record.index.previous());
             return befores.any(|before| self.oracle.proposer(before, record.view) == Some(key));
         }
         let own = self.votes.in_sign_state.get(&(key, record.index, record.view, Step::Propose));
@@ -344,7 +346,7 @@ impl InvariantChecker {
 
     /// Whether more than two thirds have prepared a value in a view. The prepare of `host` counts
     /// even if nobody was there to hear it.
-    fn is_prepared(&self, host: &Host, index: u64, view: u32, value: Hash) -> bool {
+    fn is_prepared(&self, host: &Host, index: SealIndex, view: u32, value: Hash) -> bool {
         let key = host.public_key();
         let own_prepare = self.votes.in_sign_state.get(&(key, index, view, Step::Prepare));
         let has_prepared = own_prepare.is_some_and(|prepare| prepare.value == Some(value));
@@ -373,7 +375,7 @@ fn has_stored_quorum(host: &Host, record: &VoteRecord) -> bool {
 }
 
 /// Whether a vote is for the seal with index `newest` or for an older one.
-fn is_for_open_or_older_seal(vote: &Vote, newest: u64) -> bool {
+fn is_for_open_or_older_seal(vote: &Vote, newest: SealIndex) -> bool {
     // Genesis is seal 0, and nobody votes for it.
-    (1..=newest).contains(&vote.index)
+    (SealIndex(1)..=newest).contains(&vote.index)
 }

@@ -9,6 +9,7 @@ use hypernode_core::contract::tables;
 use hypernode_core::rules::figures::Figures;
 use hypernode_core::rules::quorum::exceeds_two_thirds;
 use hypernode_core::types::checkpoint::Registered;
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::pow::PowAddress;
 
 use super::commands::{node_of, running_hosts};
@@ -139,7 +140,7 @@ fn read_period(world: &World, host: usize, seals: &[&ValidSeal]) -> Option<Perio
     let first = seals.first()?.checkpoint;
     let last = seals.last()?.checkpoint;
     let (from, before) = match first.index {
-        0 => (network.first_round, Figures::default()),
+        SealIndex::GENESIS => (network.first_round, Figures::default()),
         _ => (first.round.next(), tables::figures_from(disk, first.round)?.1),
     };
     leavers::of_period(disk, network, (from, last.round), &before)

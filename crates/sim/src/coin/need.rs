@@ -4,6 +4,7 @@
 use hypernode_core::contract::tables;
 use hypernode_core::rules::quorum::exceeds_two_thirds;
 use hypernode_core::types::checkpoint::Checkpoint;
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::sign::Lock;
 
 use super::ROUND_MS;
@@ -74,7 +75,7 @@ fn can_vote_after(world: &World, host: usize, sealed: &Checkpoint) -> bool {
 }
 
 /// Whether a running host has a prepare quorum that a locked voter could follow, and its block.
-fn is_kept(world: &World, index: u64, lock: Lock) -> bool {
+fn is_kept(world: &World, index: SealIndex, lock: Lock) -> bool {
     running_hosts(world).any(|host| {
         let disk = &world.hosts[host].disk;
         disk.prepare_quorum(index).is_some_and(|quorum| {

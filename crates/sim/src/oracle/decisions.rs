@@ -6,7 +6,7 @@ use hypernode_core::rules::decisions::{Ballot, Choice};
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::Registered;
-use hypernode_core::types::clock::Round;
+use hypernode_core::types::clock::{Round, SealIndex};
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::{Network, Parameters, Setting, Source};
@@ -221,7 +221,8 @@ fn ballots(before: &ValidSeal, since: &[&CheckedBlock]) -> BTreeMap<PublicKey, V
         before.state.ballots.iter().map(|ballot| (ballot.member, ballot.choices.clone())).collect();
     let mut newest: BTreeMap<PublicKey, Round> = BTreeMap::new();
     for (round, member, decisions) in since.iter().flat_map(|block| &block.ballots) {
-        let is_sealed = before.checkpoint.index > 0 && *round <= before.checkpoint.round;
+        let is_sealed =
+            before.checkpoint.index > SealIndex::GENESIS && *round <= before.checkpoint.round;
         if is_sealed || newest.get(member).is_some_and(|newest| newest > round) {
             continue;
         }

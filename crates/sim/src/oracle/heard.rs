@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::header::Header;
 use hypernode_core::types::key::PublicKey;
@@ -18,7 +19,7 @@ impl Oracle {
         if let Some(last) = self.last_before(&header.previous, header.round) {
             seals.push(last.seal);
             let anchor = self.anchor(&last.point.hash, last.round);
-            if anchor.index != 0 {
+            if anchor.index != SealIndex::GENESIS {
                 seals.push(anchor);
             }
         } else {

@@ -2,6 +2,7 @@
 //! (`docs/protocol/24-proposers-blocks.md`).
 
 use hypernode_core::types::checkpoint::Checkpoint;
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::hash::{Hash, hash};
 use hypernode_core::types::header::{Header, SignedHeader};
 use hypernode_core::types::key::PublicKey;
@@ -33,8 +34,8 @@ impl Oracle {
     }
 
     /// Whether a proposer may sign several proposals for seal `index`, and need not guard them.
-    pub(crate) fn may_propose_twice(&self, index: u64) -> bool {
-        let mut befores = self.seals_at(index.saturating_sub(1));
+    pub(crate) fn may_propose_twice(&self, index: SealIndex) -> bool {
+        let mut befores = self.seals_at(index.previous());
         befores.any(|before| self.has_switch_at(&self.seal_named_by(&before.checkpoint.block)))
     }
 

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::block::genesis;
 use hypernode_core::types::checkpoint::{Checkpoint, Registered, Voter};
-use hypernode_core::types::clock::Round;
+use hypernode_core::types::clock::{Round, SealIndex};
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::seal::{Quorum, Step};
@@ -29,7 +29,7 @@ impl ValidSeal {
     /// Whether a seal of `round` may follow this one. Any round may follow genesis.
     pub(crate) fn may_precede(&self, round: Round) -> bool {
         let is_open = self.checkpoint.is_quick() && self.checkpoint.round == round;
-        self.checkpoint.index == 0 || self.checkpoint.round < round || is_open
+        self.checkpoint.index == SealIndex::GENESIS || self.checkpoint.round < round || is_open
     }
 }
 
@@ -45,7 +45,7 @@ pub(crate) enum CertificateVerdict {
 pub(super) fn genesis_seal(network: &Network) -> ValidSeal {
     let state = Rc::new(genesis_state(network));
     let point = genesis(network);
-    let checkpoint = checkpoint_of(&state, 0, point);
+    let checkpoint = checkpoint_of(&state, SealIndex(0), point);
     ValidSeal { before: checkpoint.id(), checkpoint, state }
 }
 
@@ -56,7 +56,7 @@ impl Oracle {
     }
 
     /// The valid seals with this index. There is more than one only if agreement is broken.
-    pub(crate) fn seals_at(&self, index: u64) -> impl Iterator<Item = &ValidSeal> {
+    pub(crate) fn seals_at(&self, index: SealIndex) -> impl Iterator<Item = &ValidSeal> {
         self.seals.values().filter(move |seal| seal.checkpoint.index == index)
     }
 
@@ -236,7 +236,7 @@ impl Oracle {
     pub(super) fn round_seals_up_to(&self, newest: &Hash) -> Option<Vec<&ValidSeal>> {
         let mut seals = Vec::new();
         let mut at = self.seals.get(newest)?;
-        while at.checkpoint.index > 0 {
+        while at.checkpoint.index > SealIndex::GENESIS {
             if !at.checkpoint.is_quick() {
                 seals.push(at);
             }
@@ -269,7 +269,7 @@ impl Oracle {
     }
 
     /// The voters on seal `index`: one list for each valid seal that may precede it.
-    pub(crate) fn voters_of(&self, index: u64) -> Vec<&[Voter]> {
+    pub(crate) fn voters_of(&self, index: SealIndex) -> Vec<&[Voter]> {
         let before = index.checked_sub(1).map(|before| self.seals_at(before));
         before.into_iter().flatten().map(|seal| seal.state.voters.as_slice()).collect()
     }

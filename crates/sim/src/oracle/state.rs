@@ -7,7 +7,7 @@ use std::net::Ipv4Addr;
 use hypernode_core::rules::sealed::{Commitment, Penalty, SealedState, SeenMember};
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::{Checkpoint, Registered, Voter};
-use hypernode_core::types::clock::Round;
+use hypernode_core::types::clock::{Round, SealIndex};
 use hypernode_core::types::codec;
 use hypernode_core::types::evidence::{Offence, OffenceKind};
 use hypernode_core::types::hash::{Hash, hash};
@@ -301,7 +301,7 @@ fn proven_offences(block: &CheckedBlock) -> impl Iterator<Item = &Offence> {
 
 /// The proven offences whose evidence has not expired, so that a later block could repeat it.
 fn unexpired_offences(chain: &[&CheckedBlock], round: Round) -> Vec<Offence> {
-    let named = chain.last().map_or(0, |block| block.seal.index);
+    let named = chain.last().map_or(SealIndex::GENESIS, |block| block.seal.index);
     let all: BTreeSet<Offence> =
         chain.iter().flat_map(|block| proven_offences(block)).copied().collect();
     let unexpired = all.into_iter().filter(|offence| match offence.kind {
@@ -337,7 +337,7 @@ fn active_penalties(
 }
 
 /// The checkpoint of a state after a block.
-pub(super) fn checkpoint_of(state: &SealedState, index: u64, point: Point) -> Checkpoint {
+pub(super) fn checkpoint_of(state: &SealedState, index: SealIndex, point: Point) -> Checkpoint {
     Checkpoint {
         index,
         round: state.round,

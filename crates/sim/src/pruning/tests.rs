@@ -8,7 +8,7 @@ use hypernode_core::contract::note::Note;
 use hypernode_core::contract::status::JumpState;
 use hypernode_core::retention::item::ITEM_BYTES_MAX;
 use hypernode_core::rules::quorum::Electorate;
-use hypernode_core::types::clock::Round;
+use hypernode_core::types::clock::{Round, SealIndex};
 use hypernode_core::types::codec;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::message::past::{PastAnswer, PastQuestion};
@@ -74,7 +74,7 @@ fn pruned_network(mut each_round: impl FnMut(&mut World, u64)) -> (World, Notes)
         }
     }
     run_rounds(&mut world, 1);
-    assert!(Floor::of(&world.hosts[NODES - 2].disk).seal > 20);
+    assert!(Floor::of(&world.hosts[NODES - 2].disk).seal > SealIndex(20));
     (world, notes)
 }
 
@@ -176,7 +176,7 @@ fn newcomer_does_not_jump_to_seals_that_do_not_follow_from_its_own() {
             world.restart_with_checkpoint(LIAR, &listed);
         }
     });
-    assert!(Floor::of(&world.hosts[LIAR].disk).seal > 10, "{:?}", world.status(LIAR));
+    assert!(Floor::of(&world.hosts[LIAR].disk).seal > SealIndex(10), "{:?}", world.status(LIAR));
     isolate(&mut world, NEWCOMER, true);
     world.start_at(NEWCOMER, world.now);
     run_rounds(&mut world, 3);
@@ -191,7 +191,7 @@ fn newcomer_does_not_jump_on_false_signatures_nor_between_two_histories() {
         let participants = world.participants.clone();
         let forge = move |question: &PastQuestion, answer: &mut PastAnswer, _: &ScriptContext| {
             let PastAnswer::Link { certificate, voters, .. } = answer else { return };
-            if *question != (PastQuestion::Link { from: u64::MAX }) {
+            if *question != (PastQuestion::Link { from: SealIndex::MAX }) {
                 return;
             }
             let mut checkpoint = certificate.checkpoint;

@@ -12,7 +12,7 @@ use hypernode_core::contract::status::FreshReadError;
 use hypernode_core::contract::tables::Table;
 use hypernode_core::retention::import::ImportError;
 use hypernode_core::retention::policy::Keep;
-use hypernode_core::types::clock::Height;
+use hypernode_core::types::clock::{Height, SealIndex};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::message::past::PastAnswer;
@@ -66,12 +66,12 @@ fn try_fresh_read(world: &mut World, host: usize) -> (Option<Height>, bool) {
 fn fresh_read_sees_what_is_final_elsewhere_although_a_voter_lies() {
     let too_low: fn(&mut PeerMessage) = |message| {
         if let PeerMessage::Space(SpaceMessage::Index { index, .. }) = message {
-            *index = 0;
+            *index = SealIndex::GENESIS;
         }
     };
     let too_high: fn(&mut PeerMessage) = |message| {
         if let PeerMessage::Space(SpaceMessage::Index { index, .. }) = message {
-            *index = u64::MAX;
+            *index = SealIndex::MAX;
         }
     };
     for lie in [too_low, too_high] {

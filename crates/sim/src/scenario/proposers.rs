@@ -324,7 +324,7 @@ fn hostile_proposer_delays_a_write_by_one_view_at_most() {
         let first = last_seal(&world, 0).index;
         let longest = (0..30).map(|_| time_write_ms(&mut world, 0)).max().unwrap();
         assert!(count_attacks(&world) > 0, "{attack:?}");
-        for index in first + 1..=last_seal(&world, 0).index {
+        for index in (first + 1).through(last_seal(&world, 0).index) {
             let view = tables::seal(&world.hosts[0].disk, index).unwrap().seal.certificate.view;
             assert!(view <= 1, "{attack:?}: seal {index} is decided in view {view}");
         }

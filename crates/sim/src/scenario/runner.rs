@@ -10,7 +10,7 @@ use std::rc::Rc;
 use hypernode_core::contract::event::{Input, Output};
 use hypernode_core::contract::note::Note;
 use hypernode_core::types::checkpoint::Checkpoint;
-use hypernode_core::types::clock::{Round, Timestamp};
+use hypernode_core::types::clock::{Round, SealIndex, Timestamp};
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::PeerMessage;
@@ -48,11 +48,11 @@ pub(crate) struct Observations {
     /// For each block, the hosts that received its header as the last one of an answer.
     pub headers: BTreeMap<BlockHash, BTreeSet<usize>>,
     /// Hosts that sent a prepare of their own, by index, view and value.
-    pub prepares: BTreeMap<(u64, u32, Option<Hash>), BTreeSet<usize>>,
+    pub prepares: BTreeMap<(SealIndex, u32, Option<Hash>), BTreeSet<usize>>,
     /// The hosts that have noticed two checkpoints for one index.
     pub conflicts: BTreeSet<usize>,
     /// When each host had each seal.
-    pub sealed: BTreeMap<(usize, u64), u64>,
+    pub sealed: BTreeMap<(usize, SealIndex), u64>,
     keys: Vec<PublicKey>,
 }
 
@@ -165,7 +165,7 @@ pub(crate) fn first_proposer(participants: &Participants) -> usize {
     use hypernode_core::rules::quorum::Electorate;
     let state = &participants.anchor.state;
     let electorate = Electorate::new(&state.voters);
-    let proposer = electorate.proposer(&participants.network, &state.beacon, 1, 0);
+    let proposer = electorate.proposer(&participants.network, &state.beacon, SealIndex(1), 0);
     let voter = proposer.and_then(|at| electorate.voter(at));
     voter.and_then(|voter| participants.host_of(&voter.public_key)).expect("founders vote")
 }
@@ -194,7 +194,7 @@ pub(crate) fn honest_seals(world: &World) -> Vec<Checkpoint> {
     let mut list = Vec::new();
     while let Some(sealed) = at.and_then(|id| world.checks.oracle.seal_by_id(&id)) {
         list.push(sealed.checkpoint);
-        at = (sealed.checkpoint.index > 0).then_some(sealed.before);
+        at = (sealed.checkpoint.index > SealIndex::GENESIS).then_some(sealed.before);
     }
     list.reverse();
     list

@@ -160,7 +160,7 @@ fn measure(
     found.vote_bytes = (voting_bytes(&after) - voting_bytes(&before)) / host_rounds;
     found.bytes = (after.bytes_received() - before.bytes_received()) / host_rounds;
     found.views = world.checks.seals.total_views();
-    found.seals = world.common_seal_index();
+    found.seals = world.common_seal_index().0;
     found.violations = world.checks.violations;
     found
 }

@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use hypernode_core::coin::restarts::stored_restarts;
 use hypernode_core::contract::event::{Blame, Input, Output, PeerId};
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::message::{ByeReason, PeerMessage};
 use hypernode_core::types::seal::Step;
 
@@ -20,7 +21,7 @@ const BLACKOUT_MS_MAX: u64 = 5_000;
 /// A rule that drops the votes of one step while the connections stay open.
 #[derive(Debug, Clone)]
 pub(crate) struct VoteDropRule {
-    pub index: u64,
+    pub index: SealIndex,
     pub step: Step,
     /// For each host, whether the votes sent to it are dropped.
     pub to: Vec<bool>,
@@ -189,7 +190,7 @@ impl World {
     }
 
     /// Drops the votes of one step to the hosts in `to`, for `for_ms` from the first vote on.
-    pub(crate) fn drop_votes(&mut self, index: u64, step: Step, to: Vec<bool>, for_ms: u64) {
+    pub(crate) fn drop_votes(&mut self, index: SealIndex, step: Step, to: Vec<bool>, for_ms: u64) {
         self.vote_drop_rules.push(VoteDropRule { index, step, to, for_ms, since: None });
     }
 

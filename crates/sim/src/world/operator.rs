@@ -17,7 +17,7 @@ use std::rc::Rc;
 use hypernode_core::contract::tables::{self, DbView, Table};
 use hypernode_core::rules::quorum::exceeds_two_thirds;
 use hypernode_core::types::checkpoint::Checkpoint;
-use hypernode_core::types::clock::Round;
+use hypernode_core::types::clock::{Round, SealIndex};
 use hypernode_core::types::network::{Listed, Network};
 
 use super::{Task, World};
@@ -68,7 +68,8 @@ impl World {
         let [founder] = self.honest_hosts().collect::<Vec<_>>()[..] else { return };
         let host = &self.hosts[founder];
         let adopted = self.checks.seals.newest_adopted(founder);
-        let (index, height) = adopted.map_or((0, 0), |seal| (seal.index, seal.height.0));
+        let (index, height) =
+            adopted.map_or((SealIndex::GENESIS, 0), |seal| (seal.index, seal.height.0));
         let is_waiting = host.disk.get(Table::Seals, &tables::index_key(index + 1)).is_some();
         let has_block_to_list = host.disk.get(Table::Main, &(height + 1).to_be_bytes()).is_some();
         if is_waiting && !has_block_to_list {
@@ -81,7 +82,7 @@ impl World {
     }
 
     /// Whether the key of an honest host has voted on a later seal than the one of this index.
-    fn has_voted_beyond(&self, index: u64) -> bool {
+    fn has_voted_beyond(&self, index: SealIndex) -> bool {
         let honest = self.hosts.iter().filter(|host| host.honest);
         honest.filter_map(|host| host.disk.signed.vote).any(|vote| vote.index > index)
     }
@@ -128,7 +129,7 @@ impl World {
 
         let Some(vote) = host.disk.signed.vote else { return false };
         let newest = tables::last_seal(&host.disk).ok().flatten();
-        if vote.index > newest.map_or(0, |seal| seal.checkpoint().index) + 1 {
+        if vote.index > newest.map_or(SealIndex::GENESIS, |seal| seal.checkpoint().index) + 1 {
             // The founder already votes on the next seal, but its database has lost the previous
             // one.
             return true;
@@ -167,7 +168,7 @@ impl World {
     fn has_lost_certificate(&self, host: usize) -> bool {
         let disk = &self.hosts[host].disk;
         let Some(vote) = disk.signed.vote else { return false };
-        if disk.restore_count == 0 || vote.index <= 1 {
+        if disk.restore_count == 0 || vote.index <= SealIndex(1) {
             return false;
         }
         let key = tables::index_key(vote.index - 1);
@@ -204,13 +205,13 @@ mod tests {
         world.run_until(world.end_of_forging(2) - 70_000);
         world.hosts[0].disk.back_up();
         world.run_until(world.end_of_forging(1 + seals) + 30_000);
-        assert_eq!(adopted_seal_index(&world, 0), 2 + seals);
+        assert_eq!(adopted_seal_index(&world, 0), SealIndex(2 + seals));
         world.switch_off(0);
         world.hosts[0].disk.restore();
         world.start_at(0, world.now);
         // The founder is bound to a block that nobody has, so it forges but seals nothing.
         world.run_until(world.end_of_forging(5));
-        assert_eq!(adopted_seal_index(&world, 0), 2);
+        assert_eq!(adopted_seal_index(&world, 0), SealIndex(2));
         world
     }
 
@@ -230,8 +231,9 @@ mod tests {
         world.recover_by_operators();
         world.run_until(world.round_start_time(9));
         let network = world.hosts[0].network.as_ref().expect("the file was changed");
-        let listed: Vec<u64> = network.checkpoints.iter().map(|it| it.checkpoint.index).collect();
-        assert_eq!(listed, [3, 4]);
+        let listed: Vec<SealIndex> =
+            network.checkpoints.iter().map(|it| it.checkpoint.index).collect();
+        assert_eq!(listed, [3, 4].map(SealIndex));
         world.check_seals(Round(8));
         assert_eq!(world.checks.violations, []);
     }
@@ -257,14 +259,17 @@ mod tests {
         world.hosts[0].disk.back_up();
         // Only host 0 sees both prepares, and locks the checkpoint.
         let to = vec![false, true];
-        world.drop_votes(3, Step::Prepare, to, 10_000);
+        world.drop_votes(SealIndex(3), Step::Prepare, to, 10_000);
         world.run_until(world.end_of_forging(2) + 3_000);
         world.switch_off(0);
         world.hosts[0].disk.restore();
         // When host 0 is back, another round is over, and both would seal a later block.
         world.start_at(0, world.round_start_time(4));
         world.run_until(world.round_start_time(7));
-        assert_eq!([adopted_seal_index(&world, 0), adopted_seal_index(&world, 1)], [2, 2]);
+        assert_eq!(
+            [adopted_seal_index(&world, 0), adopted_seal_index(&world, 1)],
+            [SealIndex(2); 2]
+        );
         world.recover_by_operators();
         world.run_until(world.round_start_time(11));
         world.check_seals(Round(10));

@@ -12,6 +12,7 @@ use hypernode_core::consensus::algorithm::PaperRule;
 use hypernode_core::consensus::instance::{Instance, Output};
 use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::types::checkpoint::Voter;
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::seal::Step;
@@ -68,7 +69,7 @@ fn compare(number: u64, coverage: &mut Coverage) {
         .zip(&schedule.weights)
         .map(|(at, weight)| Voter { public_key: PublicKey([at; 32]), weight: *weight });
     let electorate = Rc::new(Electorate::new(&voters.collect::<Vec<_>>()));
-    let mut ours = Instance::new(7, Rc::clone(&electorate), schedule.own);
+    let mut ours = Instance::new(SealIndex(7), Rc::clone(&electorate), schedule.own);
     let mut theirs = Reference::new(&schedule.weights, schedule.own);
     let mut record = None;
     let (mut highest, mut restarts) = (0, 0);
@@ -135,7 +136,7 @@ fn reaction_of(output: &Output, electorate: &Electorate) -> Reaction {
         Output::Schedule { view, step } => Reaction::Wait(*view, *step),
         Output::Sign { record, prepared } => {
             let VoteRecord { index, view, step, value, lock } = *record;
-            assert_eq!(index, 7);
+            assert_eq!(index, SealIndex(7));
             if let Some(prepared) = prepared {
                 assert!(is_quorum(&prepared.votes, electorate), "{prepared:?}");
                 assert_eq!(Some(prepared.value), value);

@@ -1,6 +1,7 @@
 //! Members find each other after their addresses have changed, and liars cannot abuse that.
 //! `tests/system/homes` does the same with real routers.
 
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::message::{FRAME_HEAD, PeerMessage};
@@ -195,7 +196,11 @@ fn thousand_addresses_of_a_victim_cause_few_connections() {
         assert!((24..=4 * 8).contains(&dials));
         assert!((1..=3 * (11_000 / 240 + 1)).contains(&probes));
         let after = homes.status(0);
-        assert_eq!((after.seal.index, after.duties.missed), (4, 0), "four rounds have passed");
+        assert_eq!(
+            (after.seal.index, after.duties.missed),
+            (SealIndex(4), 0),
+            "four rounds have passed"
+        );
     }
 }
 

@@ -128,7 +128,7 @@ fn slot_ms(round: &RoundDocument) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use hypernode_core::types::clock::{Round, Slot};
+    use hypernode_core::types::clock::{Round, SealIndex, Slot};
     use hypernode_node::api_types::{SlotDocument, SlotOutcome, SlotState};
 
     use super::*;
@@ -161,7 +161,7 @@ mod tests {
             starts_at: start_of(0),
             forged_until: start_of(slots),
             ends_at: start_of(slots + 1),
-            drawn_from: Some(5),
+            drawn_from: Some(SealIndex(5)),
             sealed: false,
             blocks: 0,
             missed: 0,

@@ -14,6 +14,7 @@ use hypernode_cli_support::input::api::{self, ApiClient};
 use hypernode_cli_support::input::config::Layers;
 use hypernode_cli_support::input::{file, network_file};
 use hypernode_cli_support::text::output::{Output, print_stderr};
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::name::title;
 use hypernode_core::types::network::Source;
 use hypernode_node::api_types::{ListingDocument, RecoveryRequest};
@@ -123,7 +124,7 @@ fn request_checkpoint(api: &ApiClient, order: &RecoveryRequest) -> Result<String
     answer
 }
 
-fn wait_for_seal(api: &ApiClient, index: u64) -> Result<(), CommandError> {
+fn wait_for_seal(api: &ApiClient, index: SealIndex) -> Result<(), CommandError> {
     for _ in 0..RELOAD_TIMEOUT_SECONDS {
         if api.status().is_ok_and(|status| status.seal.adopted >= index) {
             return Ok(());

@@ -19,7 +19,7 @@ use hypernode_cli_support::input::{api, file, network_file};
 use hypernode_cli_support::text::output::{Output, escape_path, print_stderr, shell_quote};
 use hypernode_core::rules::quorum::exceeds_two_thirds;
 use hypernode_core::types::checkpoint::Voter;
-use hypernode_core::types::clock::Round;
+use hypernode_core::types::clock::{Round, SealIndex};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::message::restart;
 use hypernode_core::types::network::Network;
@@ -84,7 +84,7 @@ pub(crate) struct Restart {
 
 #[derive(Serialize)]
 struct RestartReport {
-    index: u64,
+    index: SealIndex,
     id: Hash,
     round: Round,
     voters: usize,

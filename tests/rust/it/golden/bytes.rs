@@ -9,7 +9,7 @@ use hypernode_core::contract::tables::{
 use hypernode_core::finality::conflicting_certificates::ConflictingCertificate;
 use hypernode_core::types::block::Block;
 use hypernode_core::types::checkpoint::{Checkpoint, Registered, Voter};
-use hypernode_core::types::clock::{Height, Round, Slot, Timestamp};
+use hypernode_core::types::clock::{Height, Round, SealIndex, Slot, Timestamp};
 use hypernode_core::types::codec::encode;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
@@ -90,7 +90,7 @@ fn messages(sample: &Sample) -> Vec<(&'static str, PeerMessage)> {
         ("headers", PeerMessage::Headers { request, headers }),
         ("gone", PeerMessage::Gone { request: u32::MAX }),
         ("floor", PeerMessage::Floor(Height(300))),
-        ("want_link", want_past(PastQuestion::Link { from: 300 })),
+        ("want_link", want_past(PastQuestion::Link { from: SealIndex(300) })),
         ("want_base", want_past(PastQuestion::Base)),
         (
             "want_old_blocks",
@@ -119,7 +119,7 @@ fn want_past(question: PastQuestion) -> PeerMessage {
 
 fn checkpoint(block: &Block) -> Checkpoint {
     Checkpoint {
-        index: 300,
+        index: SealIndex(300),
         round: block.header.header.round,
         height: block.header.header.height,
         block: block.header.hash(),
@@ -136,7 +136,7 @@ fn seal_messages(sample: &Sample) -> Vec<(&'static str, PeerMessage)> {
     let checkpoint = checkpoint(&chain(sample).1);
     let vote = |voter: usize, view, step, value| {
         let key = &sample.keys()[voter];
-        Vote::sign((300, view, step), value, key, &sample.network, &sample.verifier)
+        Vote::sign((SealIndex(300), view, step), value, key, &sample.network, &sample.verifier)
     };
     let value = Some(checkpoint.id());
     let quorum = |view, step| {
@@ -177,13 +177,18 @@ fn seal_messages(sample: &Sample) -> Vec<(&'static str, PeerMessage)> {
         ("vote_for_nothing", PeerMessage::Vote(votes[1])),
         (
             "want_votes",
-            PeerMessage::WantVotes { index: 300, view: 2, prepares: vec![0b101], commits: vec![] },
+            PeerMessage::WantVotes {
+                index: SealIndex(300),
+                view: 2,
+                prepares: vec![0b101],
+                commits: vec![],
+            },
         ),
         ("votes", PeerMessage::Votes(votes)),
         ("prepared", PeerMessage::Prepared(Box::new(quorum(1, Step::Prepare)))),
-        ("want_seals", PeerMessage::WantSeals { request, after: 299 }),
+        ("want_seals", PeerMessage::WantSeals { request, after: SealIndex(299) }),
         ("seals", PeerMessage::Seals { request, seals: vec![unchanged, changed] }),
-        ("want_state", PeerMessage::WantState { request, index: 300, part: 1 }),
+        ("want_state", PeerMessage::WantState { request, index: SealIndex(300), part: 1 }),
         ("state", PeerMessage::State { request, bytes_total: 600_000, bytes: vec![7; 5] }),
         ("address_summary", PeerMessage::Addresses(summary)),
         ("address_want", PeerMessage::Addresses(AddressMessage::Want { buckets: 5 })),
@@ -272,7 +277,7 @@ fn frames_of_every_kind_of_message() {
 fn conflicting_certificates(sample: &Sample, block: &Block) -> Value {
     let held = checkpoint(block);
     let other = Checkpoint { state: any_hash("other"), ..held };
-    let (key, place) = (&sample.keys()[1], (300, 2, Step::Commit));
+    let (key, place) = (&sample.keys()[1], (SealIndex(300), 2, Step::Commit));
     let vote = Vote::sign(place, Some(other.id()), key, &sample.network, &sample.verifier);
     let certificate = Quorum::new(other, 2, &[(1, vote.signature)]);
     let at = Timestamp(1_700_000_000_123);
@@ -316,7 +321,7 @@ fn records_and_keys_of_the_database() {
     let lock = Lock { view: 2, value: any_hash("checkpoint") };
     let voted = |lock: Option<Lock>, step| {
         let value = lock.map(|lock| lock.value);
-        let vote = Some(VoteRecord { index: 300, view: 2, step, value, lock });
+        let vote = Some(VoteRecord { index: SealIndex(300), view: 2, step, value, lock });
         SignState { vote, ..SignState::default() }
     };
     let made = json!({
@@ -360,7 +365,7 @@ fn records_and_keys_of_the_database() {
             "height": hex::encode(&height_key(Height(300))),
             "pool": hex::encode(&pool_key(Round(300), &id)),
             "duty": hex::encode(&duty_key(Round(300), Slot(4))),
-            "conflict": hex::encode(&conflict_key(300)),
+            "conflict": hex::encode(&conflict_key(SealIndex(300))),
         },
     });
     compare("records.json", &made);

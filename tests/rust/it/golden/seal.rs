@@ -1,7 +1,7 @@
 //! Secrets, evidence and a sealed state: the bytes that voters and newcomers must agree on.
 
 use hypernode_core::rules::beacon::commitment_to;
-use hypernode_core::types::clock::Round;
+use hypernode_core::types::clock::{Round, SealIndex};
 use hypernode_core::types::codec::encode;
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::evidence::Evidence;
@@ -30,7 +30,7 @@ fn sealed_state_and_what_it_is_made_of() {
     let sample = Sample::new(&[1, 2, 3]);
     let keys = sample.keys();
     let vote = |value| {
-        let at = (1, 0, Step::Commit);
+        let at = (SealIndex(1), 0, Step::Commit);
         Vote::sign(at, value, &keys[2], &sample.network, &sample.verifier)
     };
     let votes = Evidence::of_votes(&vote(None), &vote(Some(any_hash("checkpoint"))));

@@ -1,5 +1,6 @@
 //! Which signatures are valid is a rule of the protocol (`docs/protocol.md` §1): the cases in which libraries differ.
 
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::hex;
 use hypernode_core::types::key::{PublicKey, Purpose, SecretKey, Signature, Verifier};
@@ -45,7 +46,7 @@ fn votes_are_signed_as_a_plain_implementation_signs_them() {
     let mut verdicts = [0, 0];
     for case in vectors["cases"].as_array().expect("cases") {
         let vote = Vote {
-            index: case["index"].as_u64().expect("a number"),
+            index: SealIndex(case["index"].as_u64().expect("a number")),
             view: serde_json::from_value(case["view"].clone()).expect("a view"),
             step: serde_json::from_value(case["step"].clone()).expect("a step"),
             value: case["value"].as_str().map(|value| value.parse().expect("32 bytes")),

@@ -1,6 +1,7 @@
 //! Networks that begin with today's rules.
 
 use hypernode_core::retention::policy::Keep;
+use hypernode_core::types::clock::SealIndex;
 use serde_json::json;
 
 use crate::harness::cli::stdout;
@@ -34,7 +35,7 @@ fn founder_that_misses_the_first_beat_seals_and_admits_without_waiting_for_the_n
     net.close(ANNA);
     net.pass(2);
     net.open(ANNA, Keep::All);
-    net.pass_until("a seal", |net| net.status(ANNA).seal.index > 0);
+    net.pass_until("a seal", |net| net.status(ANNA).seal.index > SealIndex::GENESIS);
     net.open(BEN, Keep::All);
     net.ask(ANNA, &["members", "admit", "ben", &key(BEN).public().to_string()]);
     net.pass_until("the newcomer to sign", |net| {
@@ -58,7 +59,9 @@ fn founders_that_all_start_late_seal_without_waiting_for_a_beat() {
     net.pass(1);
     assert!(!net.status(ANNA).sign_state.proven);
     net.pass_until("all to sign", |net| {
-        (0..4).all(|node| net.status(node).seal.index > 0 && net.status(node).sign_state.proven)
+        (0..4).all(|node| {
+            net.status(node).seal.index > SealIndex::GENESIS && net.status(node).sign_state.proven
+        })
     });
     assert!(net.status(ANNA).round.unwrap().0 < 15);
 }

@@ -1,6 +1,7 @@
 //! Seals with all nodes, without one, without two, and again with all.
 
 use hypernode_core::retention::policy::Keep;
+use hypernode_core::types::clock::SealIndex;
 use serde_json::{Value, json};
 
 use crate::harness::cli::stdout;
@@ -19,7 +20,7 @@ fn sealing_goes_on_without_one_node_of_five_and_waits_for_two() {
     let absent = [DORA, EVE].map(|node| json!(net.address(node)));
     net.pass(1);
     net.kill(EVE);
-    net.pass_until("two seals without eve", |net| net.status(ANNA).seal.index == 3);
+    net.pass_until("two seals without eve", |net| net.status(ANNA).seal.index == SealIndex(3));
     let signers = voters(net, "voters").into_iter().filter(|it| it["signed"] == true);
     let signers: Vec<Value> = signers.map(|it| it["address"].clone()).collect();
     assert!(signers.len() == 4 && !signers.contains(&absent[1]), "{signers:?}");

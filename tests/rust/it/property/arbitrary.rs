@@ -7,7 +7,7 @@ use hypernode_core::contract::tables::{DutyRecord, StoredHeader};
 use hypernode_core::types::address::Address;
 use hypernode_core::types::block::Block;
 use hypernode_core::types::checkpoint::{Checkpoint, Registered, Voter};
-use hypernode_core::types::clock::{Height, Round, Slot, Timestamp};
+use hypernode_core::types::clock::{Height, Round, SealIndex, Slot, Timestamp};
 use hypernode_core::types::cold_key::ColdMessage;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::decision::Decision;
@@ -178,7 +178,7 @@ pub fn tx() -> impl Strategy<Value = Tx> {
 
 pub fn header() -> impl Strategy<Value = SignedHeader> {
     let place = (number(), number(), slot(), number());
-    let content = (hash(), hash(), number(), hash(), option::of(hash()), key());
+    let content = (hash(), hash(), seal_index(), hash(), option::of(hash()), key());
     (place, content, signature()).prop_map(|(place, content, signature)| {
         let (height, round, slot, timestamp) = place;
         let (previous, messages_root, index, checkpoint, reveal, forger) = content;
@@ -202,7 +202,7 @@ pub fn block() -> impl Strategy<Value = Block> {
 }
 
 pub fn stored_header() -> impl Strategy<Value = StoredHeader> {
-    (header(), number(), number(), hash()).prop_map(|(header, weight, index, checkpoint)| {
+    (header(), number(), seal_index(), hash()).prop_map(|(header, weight, index, checkpoint)| {
         StoredHeader { header, weight, anchor: SealRef { index, checkpoint } }
     })
 }
@@ -221,7 +221,7 @@ pub fn sign_state() -> impl Strategy<Value = SignState> {
     let block = (number().prop_map(Round), slot(), hash().prop_map(BlockHash))
         .prop_map(|(round, slot, hash)| BlockRecord { round, slot, hash });
     let lock = (any::<u32>(), hash()).prop_map(|(view, value)| Lock { view, value });
-    let vote = (number(), any::<u32>(), step(), option::of(hash()), option::of(lock))
+    let vote = (seal_index(), any::<u32>(), step(), option::of(hash()), option::of(lock))
         .prop_map(|(index, view, step, value, lock)| VoteRecord { index, view, step, value, lock });
     let reason = prop_oneof![
         Just(UnprovenReason::Missing),
@@ -243,9 +243,13 @@ fn step() -> impl Strategy<Value = Step> {
     prop_oneof![Just(Step::Propose), Just(Step::Prepare), Just(Step::Commit)]
 }
 
+fn seal_index() -> impl Strategy<Value = SealIndex> {
+    number().prop_map(SealIndex)
+}
+
 pub fn checkpoint() -> impl Strategy<Value = Checkpoint> {
     let digests = (hash(), hash(), hash(), hash(), hash());
-    (number(), number(), point(), digests).prop_map(|(index, round, point, digests)| {
+    (seal_index(), number(), point(), digests).prop_map(|(index, round, point, digests)| {
         let (history, state, registry, signers, voters) = digests;
         Checkpoint {
             index,
@@ -262,7 +266,7 @@ pub fn checkpoint() -> impl Strategy<Value = Checkpoint> {
 }
 
 pub fn vote() -> impl Strategy<Value = Vote> {
-    let place = (number(), any::<u32>(), step());
+    let place = (seal_index(), any::<u32>(), step());
     (place, option::of(hash()), key(), signature()).prop_map(|(place, value, voter, signature)| {
         let (index, view, step) = place;
         Vote { index, view, step, value, voter, signature }
@@ -300,7 +304,7 @@ pub fn seal() -> impl Strategy<Value = Seal> {
 }
 
 fn tip() -> impl Strategy<Value = Tip> {
-    let seal = (number(), hash()).prop_map(|(index, checkpoint)| SealRef { index, checkpoint });
+    let seal = (seal_index(), hash()).prop_map(|(index, checkpoint)| SealRef { index, checkpoint });
     (point(), number(), slot(), number(), seal, option::of(key())).prop_map(
         |(point, round, slot, weight, seal, forger)| {
             let round = Round(round);
@@ -366,16 +370,18 @@ fn seal_message() -> impl Strategy<Value = PeerMessage> {
     prop_oneof![
         proposal().prop_map(|proposal| PeerMessage::Proposal(Box::new(proposal))),
         vote().prop_map(PeerMessage::Vote),
-        (number(), any::<u32>(), bits(), bits()).prop_map(|(index, view, prepares, commits)| {
-            PeerMessage::WantVotes { index, view, prepares, commits }
-        }),
+        (seal_index(), any::<u32>(), bits(), bits()).prop_map(
+            |(index, view, prepares, commits)| {
+                PeerMessage::WantVotes { index, view, prepares, commits }
+            }
+        ),
         vec(vote(), 0..4).prop_map(PeerMessage::Votes),
         quorum().prop_map(|quorum| PeerMessage::Prepared(Box::new(quorum))),
-        (request(), number())
+        (request(), seal_index())
             .prop_map(|(request, after)| PeerMessage::WantSeals { request, after }),
         (request(), vec(seal(), 0..3))
             .prop_map(|(request, seals)| PeerMessage::Seals { request, seals }),
-        (request(), number(), any::<u32>())
+        (request(), seal_index(), any::<u32>())
             .prop_map(|(request, index, part)| PeerMessage::WantState { request, index, part }),
         join_request().prop_map(|request| PeerMessage::Join(Box::new(request))),
         test_message().prop_map(PeerMessage::Test),
@@ -420,11 +426,11 @@ fn chain_message() -> impl Strategy<Value = PeerMessage> {
         any::<[u8; 32]>().prop_map(|key| PeerMessage::Cold(ColdMessage::Ask(PublicKey(key)))),
         number().prop_map(|height| PeerMessage::Floor(Height(height))),
         (request(), number()).prop_map(|(request, index)| PeerMessage::Space(
-            SpaceMessage::Index { request, index }
+            SpaceMessage::Index { request, index: SealIndex(index) }
         )),
         (request(), number()).prop_map(|(request, from)| PeerMessage::WantPast {
             request,
-            question: PastQuestion::Link { from }
+            question: PastQuestion::Link { from: SealIndex(from) }
         }),
         reason().prop_map(PeerMessage::Bye),
     ]

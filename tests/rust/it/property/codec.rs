@@ -8,7 +8,7 @@ use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::block::{BODY_BYTES_MAX, Block};
 use hypernode_core::types::checkpoint::{Checkpoint, REGISTRY_MAX, Voter};
-use hypernode_core::types::clock::{Round, Slot};
+use hypernode_core::types::clock::{Round, SealIndex, Slot};
 use hypernode_core::types::codec::{CodecError, decode, encode};
 use hypernode_core::types::decision::{BALLOT_MAX, Decision};
 use hypernode_core::types::hash::{Hash, TxId};
@@ -254,9 +254,18 @@ fn lists_in_messages_about_seals_have_limits() {
     let (key, id) = (&sample.keys()[0], Hash([1; 32]));
     let Point { height, hash: block } = sample.genesis().point;
     let (round, history, state, registry, signers, voters) = (Round(1), id, id, id, id, id);
-    let checkpoint =
-        Checkpoint { index: 1, round, height, block, history, state, registry, signers, voters };
-    let place = (1, 0, Step::Propose);
+    let checkpoint = Checkpoint {
+        index: SealIndex(1),
+        round,
+        height,
+        block,
+        history,
+        state,
+        registry,
+        signers,
+        voters,
+    };
+    let place = (SealIndex(1), 0, Step::Propose);
     let vote = Vote::sign(place, None, key, &sample.network, &sample.verifier);
     let quorum = |bytes: usize, signatures: usize| Quorum {
         checkpoint,
@@ -269,7 +278,7 @@ fn lists_in_messages_about_seals_have_limits() {
     let registered = sample.anchor.state.registry[0];
     let bits = |prepares: usize, commits: usize| {
         let (prepares, commits) = (vec![1; prepares], vec![1; commits]);
-        PeerMessage::WantVotes { index: 1, view: 0, prepares, commits }
+        PeerMessage::WantVotes { index: SealIndex(1), view: 0, prepares, commits }
     };
     let proposal =
         |prepared| PeerMessage::Proposal(Box::new(Proposal { vote, checkpoint, prepared }));

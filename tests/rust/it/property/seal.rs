@@ -9,7 +9,7 @@ use hypernode_core::rules::validity::BlockContext;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::block::Block;
 use hypernode_core::types::checkpoint::Voter;
-use hypernode_core::types::clock::Round;
+use hypernode_core::types::clock::{Round, SealIndex};
 use hypernode_core::types::evidence::Evidence;
 use hypernode_core::types::evidence::OffenceKind;
 use hypernode_core::types::hash::{Hash, hash};
@@ -74,7 +74,7 @@ fn sample() -> Sample {
     )
 }
 
-fn two_votes(sample: &Sample, who: usize, index: u64) -> Evidence {
+fn two_votes(sample: &Sample, who: usize, index: SealIndex) -> Evidence {
     let key = &sample.keys()[who];
     let vote = |value| {
         let at = (index, 3, Step::Commit);
@@ -105,7 +105,7 @@ fn play<'a>(sample: &'a Sample, all: &[Events]) -> History<'a> {
                         proof(sample, sender, for_round, equivocation(sample, key, then))
                     }
                     Content::Votes(who, ago) => {
-                        let index = (newest.index + 1).saturating_sub(*ago);
+                        let index = (newest.index + 1).minus(*ago);
                         let votes = two_votes(sample, usize::from(*who) % 6, index);
                         proof(sample, sender, for_round, votes)
                     }

@@ -6,7 +6,7 @@ use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::rules::sealed::Anchor;
 use hypernode_core::rules::validity::{BlockContext, Parent};
 use hypernode_core::types::block::Block;
-use hypernode_core::types::clock::{Round, Slot};
+use hypernode_core::types::clock::{Round, SealIndex, Slot};
 use hypernode_core::types::evidence::Evidence;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::header::{Header, SignedHeader};
@@ -53,7 +53,7 @@ fn header_with_unknown_or_older_seal_is_refused() {
     assert_eq!(check(genesis, &parent), Err(Refusal::Seal), "older than the parent's");
     let other = SealRef { checkpoint: any_hash("other"), ..anchor.seal };
     assert_eq!(check(other, &parent), Err(Refusal::Seal), "another one of this index");
-    let later = SealRef { index: 2, ..other };
+    let later = SealRef { index: SealIndex(2), ..other };
     assert_eq!(check(later, &parent), Err(Refusal::UnknownSeal));
     // On a parent that names genesis still, both are possible, unless the sealed block is not below
     // it.
@@ -176,14 +176,14 @@ fn forger_that_cannot_reveal_its_commitment_does_not_forge() {
     assert_eq!(built, Err(Refusal::Reveal));
 }
 
-fn vote(sample: &Sample, who: &SecretKey, at: (u64, u32, Step), value: Option<Hash>) -> Vote {
+fn vote(sample: &Sample, who: &SecretKey, at: (SealIndex, u32, Step), value: Option<Hash>) -> Vote {
     Vote::sign(at, value, who, &sample.network, &sample.verifier)
 }
 
 /// The verdict on evidence in a block of round 30 that names seal 30.
 fn check_evidence(sample: &Sample, evidence: Evidence) -> Verdict {
     let tx = proof(sample, &sample.keys()[0], 30, evidence);
-    let seal = SealRef { index: 30, checkpoint: any_hash("seal") };
+    let seal = SealRef { index: SealIndex(30), checkpoint: any_hash("seal") };
     let block = BlockContext { round: Round(30), seal };
     sample.rules().check_message(&tx, &block, &sample.state(29))
 }
@@ -257,7 +257,7 @@ fn two_votes_are_evidence_only_when_they_contradict() {
     let sample = Sample::new(&WEIGHTS);
     let (who, other) = (&sample.keys()[1], &sample.keys()[2]);
     let (a, b) = (Some(any_hash("a")), Some(any_hash("b")));
-    let at = |index| (index, 2, Step::Prepare);
+    let at = |index| (SealIndex(index), 2, Step::Prepare);
     let pair = |index| {
         Evidence::of_votes(&vote(&sample, who, at(index), a), &vote(&sample, who, at(index), b))
     };
@@ -279,8 +279,8 @@ fn two_votes_are_evidence_only_when_they_contradict() {
     broken.signature = Signature([1; 64]);
     for (what, second) in [
         ("the same vote", first),
-        ("another view", vote(&sample, who, (30, 1, Step::Prepare), b)),
-        ("another step", vote(&sample, who, (30, 2, Step::Commit), b)),
+        ("another view", vote(&sample, who, (SealIndex(30), 1, Step::Prepare), b)),
+        ("another step", vote(&sample, who, (SealIndex(30), 2, Step::Commit), b)),
         ("another seal", vote(&sample, who, at(29), b)),
         ("another voter", vote(&sample, other, at(30), b)),
         ("a signature that does not hold", broken),

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::hash::TxId;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::message::{BODIES_MAX, ByeReason, Hello, PeerMessage};
@@ -74,7 +75,7 @@ fn strangers_that_send_malformed_frames_are_dropped_and_listed() {
     target.attack("truncated frames", |attack| {
         for number in 0..TIMES {
             let mut stranger = observer(attack, &stranger_key(3, number));
-            let frame = PeerMessage::WantSeals { request: 1, after: 0 }.to_frame();
+            let frame = PeerMessage::WantSeals { request: 1, after: SealIndex::GENESIS }.to_frame();
             stranger.send_plain(&frame[..frame.len() - 1]);
         }
         attack.wait_for_ends("gone", TIMES);

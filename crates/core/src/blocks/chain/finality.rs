@@ -38,7 +38,7 @@ use crate::contract::tables::{self, DbView, Overlay, StoredHeader, StoredSeal, T
 use crate::rules::refusal::Refusal;
 use crate::rules::sealed::{Anchor, SealedState};
 use crate::types::checkpoint::Checkpoint;
-use crate::types::clock::{Height, Monotonic};
+use crate::types::clock::{Height, Monotonic, SealIndex};
 use crate::types::hash::{BlockHash, Hash};
 use crate::types::header::SignedHeader;
 use crate::types::network::{Listed, Source};
@@ -52,16 +52,16 @@ const FURTHER_BLOCKS_KEPT: u64 = 4;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Breach {
     /// Our rules refuse a block that the seal of this index, or an earlier one, has made final.
-    Refused { index: u64, why: Refusal },
+    Refused { index: SealIndex, why: Refusal },
     /// Our own state at the sealed block is not the one that was signed: we get one with the digest
     /// `ours`.
-    State { index: u64, ours: Hash },
+    State { index: SealIndex, ours: Hash },
 }
 
 /// Certificates that do not count any more: those of all seals from an index on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Discarded {
-    pub index: u64,
+    pub index: SealIndex,
     /// Whether the certificates are proven false, so their sender is faulty or on another chain.
     pub is_shown: bool,
 }
@@ -141,7 +141,7 @@ impl Finality {
 
 impl Chain {
     /// Index of the newest certified seal that this chain has been told of.
-    pub fn certified_index(&self) -> u64 {
+    pub fn certified_index(&self) -> SealIndex {
         self.seals.certified().index
     }
 
@@ -213,7 +213,7 @@ impl Chain {
     }
 
     /// The certified seal after an index, if there is one.
-    pub fn seal_after(&self, index: u64, db: &dyn DbView) -> Option<Checkpoint> {
+    pub fn seal_after(&self, index: SealIndex, db: &dyn DbView) -> Option<Checkpoint> {
         self.seals.certified_after(index, db)
     }
 
@@ -269,8 +269,9 @@ impl Chain {
     /// Replays at start the stored seals that are certified but not adopted.
     pub(super) fn load_finality(&mut self, db: &dyn DbView) -> Result<(), &'static str> {
         let adopted = *self.seals.adopted();
-        let last = tables::last_seal(db)?.map_or(0, |stored| stored.checkpoint().index);
-        for index in adopted.index + 1..=last {
+        let last =
+            tables::last_seal(db)?.map_or(SealIndex::GENESIS, |stored| stored.checkpoint().index);
+        for index in (adopted.index + 1).through(last) {
             let seal = tables::seal(db, index).ok_or("a record of table seals")?;
             self.certified(seal.checkpoint(), db);
         }
@@ -350,7 +351,7 @@ impl Chain {
     }
 
     /// Whether a seal is below the newest listed checkpoint, not adopted, and not listed itself.
-    pub fn is_unconfirmed(&self, index: u64) -> bool {
+    pub fn is_unconfirmed(&self, index: SealIndex) -> bool {
         let is_below_listed =
             self.seals.unadopted_listed_seal().is_some_and(|listed| index < listed.index);
         is_below_listed

@@ -28,7 +28,7 @@ use crate::finality::newest::NewestSeals;
 use crate::rules::plan::Plans;
 use crate::rules::sealed::Anchor;
 use crate::types::block::BlockBody;
-use crate::types::clock::{Height, Monotonic, Round};
+use crate::types::clock::{Height, Monotonic, Round, SealIndex};
 use crate::types::header::SignedHeader;
 use crate::types::key::Verifier;
 use crate::types::network::Network;
@@ -123,7 +123,7 @@ impl Chain {
         db: &dyn DbView,
     ) -> Result<(), &'static str> {
         let checkpoint = self.sealed().checkpoint;
-        if checkpoint.index > 0 {
+        if checkpoint.index > SealIndex::GENESIS {
             let sealed = self.store.tip_at(&checkpoint.point(), db).ok_or("a sealed block")?;
             self.best.reset_to_sealed(sealed, &self.seals.anchor().state);
         }

@@ -8,7 +8,7 @@ use super::tree::BlockTree;
 use super::{Chain, Entry, HeaderVerdict};
 use crate::contract::tables::Overlay;
 use crate::types::checkpoint::Checkpoint;
-use crate::types::clock::Now;
+use crate::types::clock::{Now, SealIndex};
 use crate::types::hash::BlockHash;
 use crate::types::header::SignedHeader;
 use crate::types::point::Point;
@@ -25,7 +25,7 @@ pub(super) struct PinnedBlocks {
     /// The tips that connected members announce. They are trimmed only after all other tips.
     member_tips: BTreeSet<BlockHash>,
     /// The index of our newest certificate when one of `member_tips` was last trimmed.
-    member_tip_trimmed_at_seal: Option<u64>,
+    member_tip_trimmed_at_seal: Option<SealIndex>,
 }
 
 impl PinnedBlocks {

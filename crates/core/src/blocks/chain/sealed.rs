@@ -23,7 +23,7 @@ use crate::rules::plan::Plan;
 use crate::rules::sealed::{Anchor, SealedState, SeenMember};
 use crate::rules::sealed_state_builder::SealedStateBuilder;
 use crate::types::checkpoint::{Checkpoint, Registered, Voter};
-use crate::types::clock::{Round, Timestamp};
+use crate::types::clock::{Round, SealIndex, Timestamp};
 use crate::types::header::Header;
 use crate::types::network::{Listed, Parameter, RECORD_QUOTA_CEILING};
 use crate::types::point::{Point, SealRef};
@@ -111,10 +111,10 @@ impl Chain {
     }
 
     /// The index of the oldest seal whose state is in use: the anchor of the sealed round.
-    pub(crate) fn oldest_state_index(&self, db: &dyn DbView) -> u64 {
+    pub(crate) fn oldest_state_index(&self, db: &dyn DbView) -> SealIndex {
         self.store
             .tip_at(&self.sealed().checkpoint.point(), db)
-            .map_or(0, |block| block.anchor.index)
+            .map_or(SealIndex::GENESIS, |block| block.anchor.index)
     }
 
     /// Whether the newest adopted seal brings a parameter that this version does not know. Then it
@@ -441,7 +441,7 @@ mod tests {
         let mut state = natural;
         state.bring((&voters, None), &builder.anchor.state, &builder.network);
         let point = last.point();
-        assert_eq!(listed.checkpoint, state.checkpoint(1, point.height, point.hash));
+        assert_eq!(listed.checkpoint, state.checkpoint(SealIndex(1), point.height, point.hash));
         assert_eq!(listed.voters, Some(voters));
         assert_ne!(listed.voters.as_ref().map(Vec::len), Some(0));
         assert_eq!(chain.listing(round, round.next(), &[], &disk), None, "nobody was seen since");

@@ -18,7 +18,7 @@ use crate::rules::heard::EarlierSeals;
 use crate::rules::sealed::{Anchor, genesis_state};
 use crate::types::address::Address;
 use crate::types::checkpoint::{Checkpoint, Registered};
-use crate::types::clock::{Height, Round};
+use crate::types::clock::{Height, Round, SealIndex};
 use crate::types::codec;
 use crate::types::network::Network;
 use crate::types::point::Point;
@@ -59,7 +59,7 @@ pub struct Leaver {
 #[derive(Default)]
 pub struct Departures {
     /// By the index of the seal that ends the span with a new registry.
-    spans: BTreeMap<u64, Span>,
+    spans: BTreeMap<SealIndex, Span>,
     /// The seal that ends the newest span. While it is stored, no earlier seal was replaced.
     newest: Option<Checkpoint>,
 }
@@ -67,7 +67,7 @@ pub struct Departures {
 /// The seals after `begin`, up to a later one. Only the last of them may change the registry.
 #[derive(Clone)]
 struct Span {
-    begin: u64,
+    begin: SealIndex,
     /// Their figures count from the start of the membership, and so fit every period.
     leavers: Vec<Leaver>,
 }
@@ -94,8 +94,11 @@ impl Departures {
         before: &Figures,
     ) -> Option<Period> {
         let seals = StoredSeals::new(db, network);
-        let start =
-            if from <= network.first_round { 0 } else { seal_index_of(db, from.previous())? };
+        let start = if from <= network.first_round {
+            SealIndex::GENESIS
+        } else {
+            seal_index_of(db, from.previous())?
+        };
         let mut end = seal_index_of(db, to)?;
 
         // Payouts must be equal on all nodes. So we forget the remembered spans if the period begins
@@ -126,7 +129,12 @@ impl Departures {
     }
 
     /// The span that ends with the seal `end`, and begins at `start` or later.
-    fn span_up_to(&mut self, seals: &StoredSeals, start: u64, end: u64) -> Option<Span> {
+    fn span_up_to(
+        &mut self,
+        seals: &StoredSeals,
+        start: SealIndex,
+        end: SealIndex,
+    ) -> Option<Span> {
         if let Some(known) = self.spans.get(&end)
             && known.begin >= start
         {
@@ -171,9 +179,9 @@ pub fn is_sealed_with(db: &dyn DbView, round: Round, sealed: Round) -> bool {
 /// seal is pruned. `None` while the founders' is in force.
 pub fn first_sealed_registry(db: &dyn DbView) -> Option<Vec<Registered>> {
     let last = last_seal_index(db)?;
-    let has_registry = |index| Some(tables::seal(db, index)?.registry_at > 0);
+    let has_registry = |index| Some(tables::seal(db, index)?.registry_at > SealIndex::GENESIS);
     let floor = Floor::of(db).seal;
-    let lowest = if has_registry(floor) == Some(false) { floor } else { 1 };
+    let lowest = if has_registry(floor) == Some(false) { floor } else { SealIndex(1) };
     let first = first_index(lowest, last, has_registry);
     match first.and_then(|index| tables::seal(db, index)) {
         Some(seal) => Some(tables::registry_at(db, seal.registry_at)?.1),
@@ -211,19 +219,20 @@ pub fn find_entry<'a>(registry: &'a [Registered], address: &Address) -> Option<&
 
 /// Whether `reading` continues the counters that a member had at the seal `earlier`. A member that
 /// has left and come back has new counters.
-fn continues_counters(reading: &Figures, member: &MemberFigures, earlier: u64) -> bool {
-    reading.of(&member.address).is_some_and(|later| earlier == 0 || later.since == member.since)
+fn continues_counters(reading: &Figures, member: &MemberFigures, earlier: SealIndex) -> bool {
+    let is_genesis = earlier == SealIndex::GENESIS;
+    reading.of(&member.address).is_some_and(|later| is_genesis || later.since == member.since)
 }
 
 /// The rows of one kind that were used last, by the index of their seal.
-struct Recent<T>(RefCell<Vec<(u64, Rc<T>)>>);
+struct Recent<T>(RefCell<Vec<(SealIndex, Rc<T>)>>);
 
 impl<T> Recent<T> {
     fn new() -> Recent<T> {
         Recent(RefCell::default())
     }
 
-    fn get(&self, index: u64, read: impl FnOnce() -> Option<T>) -> Option<Rc<T>> {
+    fn get(&self, index: SealIndex, read: impl FnOnce() -> Option<T>) -> Option<Rc<T>> {
         let mut rows = self.0.borrow_mut();
         let row = match rows.iter().position(|(row_index, _)| *row_index == index) {
             Some(at) => rows.remove(at).1,
@@ -257,7 +266,7 @@ impl<'a> StoredSeals<'a> {
 
     /// Those who have left with the seals after `begin`, up to `end`. Members join only when the
     /// registry changes, so the counters at `begin` name all of them.
-    fn leavers_between(&self, begin: u64, end: u64) -> Option<Vec<Leaver>> {
+    fn leavers_between(&self, begin: SealIndex, end: SealIndex) -> Option<Vec<Leaver>> {
         let after = self.counters_at(end)?;
         let earlier = self.counters_at(begin)?;
         // The members that have left, and whose last seal we have not found yet.
@@ -286,12 +295,15 @@ impl<'a> StoredSeals<'a> {
     }
 
     /// Works out the final figures of members that have left. `gone` is the first seal without them.
-    fn final_figures(&self, members: BTreeSet<Address>, gone: u64) -> Option<Vec<Leaver>> {
+    fn final_figures(&self, members: BTreeSet<Address>, gone: SealIndex) -> Option<Vec<Leaver>> {
         let entries = self.newest_registry_entries(gone - 1, members.clone())?;
         let reading = self.counters_at(gone - 1)?;
         let seal = last_round_seal_up_to(self.db, gone)?;
-        let above =
-            if gone == 1 { Height(0) } else { last_round_seal_up_to(self.db, gone - 1)?.height };
+        let above = if gone == SealIndex(1) {
+            Height(0)
+        } else {
+            last_round_seal_up_to(self.db, gone - 1)?.height
+        };
         // Only beats, the rounds in which every member must be heard, count for the figures.
         let beats = self.counters_at(gone)?.rounds.saturating_sub(reading.rounds);
         let work = self.count_work(&members, above, if beats > 0 { seal.height } else { above })?;
@@ -395,7 +407,7 @@ impl<'a> StoredSeals<'a> {
         Some(EarlierSeals { named: block.header.header.seal, anchor })
     }
 
-    fn seal(&self, index: u64) -> Option<Rc<StoredSeal>> {
+    fn seal(&self, index: SealIndex) -> Option<Rc<StoredSeal>> {
         // `tables::seal` would encode it again, to check a form that we wrote ourselves.
         self.seals.get(index, || {
             let bytes = self.db.get(Table::Seals, &tables::index_key(index))?;
@@ -403,17 +415,17 @@ impl<'a> StoredSeals<'a> {
         })
     }
 
-    fn registry_in_force(&self, index: u64) -> Option<Rc<Vec<Registered>>> {
+    fn registry_in_force(&self, index: SealIndex) -> Option<Rc<Vec<Registered>>> {
         let at = self.registry_seal_index(index)?;
         self.registries.get(at, || match at {
-            0 => Some(genesis_state(self.network).registry.to_vec()),
+            SealIndex::GENESIS => Some(genesis_state(self.network).registry.to_vec()),
             _ => self.seal(at)?.seal.registry.clone(),
         })
     }
 
     /// The members to whom a seal has given another reward address, with their old entries. Anybody
     /// can register a node that was unregistered, and must not get what it has earned before.
-    fn reward_address_changes(&self, index: u64) -> Option<Vec<Leaver>> {
+    fn reward_address_changes(&self, index: SealIndex) -> Option<Vec<Leaver>> {
         let reading = self.counters_at(index)?;
         let earlier = self.counters_at(index - 1)?;
         let old_registry = self.registry_in_force(index - 1)?;
@@ -445,14 +457,14 @@ impl<'a> StoredSeals<'a> {
     }
 
     /// The counters of all members at a seal.
-    fn counters_at(&self, index: u64) -> Option<Rc<Figures>> {
+    fn counters_at(&self, index: SealIndex) -> Option<Rc<Figures>> {
         self.readings.get(index, || match last_round_seal_up_to(self.db, index) {
             // A node that has jumped may fetch the seals that it skipped, but never their readings.
             Some(Checkpoint { round, .. }) => {
                 let (found, figures) = tables::figures_from(self.db, round)?;
                 (found == round).then_some(figures)
             }
-            None if tables::round_seal_up_to(self.db, index) == 0 => {
+            None if tables::round_seal_up_to(self.db, index) == SealIndex::GENESIS => {
                 Some(counters_at_genesis(self.network))
             }
             None => None,
@@ -460,14 +472,18 @@ impl<'a> StoredSeals<'a> {
     }
 
     /// The index of the seal that brought the registry which is in force at a seal.
-    fn registry_seal_index(&self, index: u64) -> Option<u64> {
-        if index == 0 { Some(0) } else { Some(self.seal(index)?.registry_at) }
+    fn registry_seal_index(&self, index: SealIndex) -> Option<SealIndex> {
+        if index == SealIndex::GENESIS {
+            Some(SealIndex::GENESIS)
+        } else {
+            Some(self.seal(index)?.registry_at)
+        }
     }
 
     /// The newest entries of these members, up to a seal.
     fn newest_registry_entries(
         &self,
-        mut index: u64,
+        mut index: SealIndex,
         mut wanted: BTreeSet<Address>,
     ) -> Option<BTreeMap<Address, Registered>> {
         let mut found = BTreeMap::new();
@@ -480,7 +496,7 @@ impl<'a> StoredSeals<'a> {
                 }
             }
             wanted.retain(|address| !found.contains_key(address));
-            if wanted.is_empty() || at == 0 {
+            if wanted.is_empty() || at == SealIndex::GENESIS {
                 return Some(found);
             }
             index = at - 1;
@@ -513,15 +529,15 @@ fn counters_at_genesis(network: &Network) -> Figures {
     Figures { rounds: 0, members: members.collect() }
 }
 
-fn last_seal_index(db: &dyn DbView) -> Option<u64> {
+fn last_seal_index(db: &dyn DbView) -> Option<SealIndex> {
     let (_, bytes) = db.last(Table::Seals)?;
     let checkpoint: Checkpoint = codec::decode_start(&bytes).ok()?;
     Some(checkpoint.index)
 }
 
 /// The index of the first round seal of this round or a later one. `None` if that may be pruned.
-fn seal_index_of(db: &dyn DbView, round: Round) -> Option<u64> {
-    let first = first_index(1, last_seal_index(db)?, |index| {
+fn seal_index_of(db: &dyn DbView, round: Round) -> Option<SealIndex> {
+    let first = first_index(SealIndex(1), last_seal_index(db)?, |index| {
         Some(tables::first_checkpoint_from(db, index)?.round >= round)
     })?;
     let found = tables::first_checkpoint_from(db, first)?;
@@ -535,7 +551,11 @@ fn seal_index_of(db: &dyn DbView, round: Round) -> Option<u64> {
 }
 
 /// Binary search for the first index at which `holds` is true. It must be true at `high`.
-fn first_index(mut low: u64, mut high: u64, holds: impl Fn(u64) -> Option<bool>) -> Option<u64> {
+fn first_index(
+    mut low: SealIndex,
+    mut high: SealIndex,
+    holds: impl Fn(SealIndex) -> Option<bool>,
+) -> Option<SealIndex> {
     while low < high {
         let middle = low.midpoint(high);
         if holds(middle)? {
@@ -548,7 +568,7 @@ fn first_index(mut low: u64, mut high: u64, holds: impl Fn(u64) -> Option<bool>)
 }
 
 /// The last round seal up to an index. Quick seals change no figures.
-fn last_round_seal_up_to(db: &dyn DbView, index: u64) -> Option<Checkpoint> {
+fn last_round_seal_up_to(db: &dyn DbView, index: SealIndex) -> Option<Checkpoint> {
     let own = tables::checkpoint(db, index).filter(|checkpoint| !checkpoint.is_quick());
     own.or_else(|| tables::checkpoint(db, tables::round_seal_up_to(db, index)))
 }
@@ -601,7 +621,7 @@ pub fn read_pruned_period(
             let has_new_reward_address =
                 old.zip(new).is_some_and(|(old, new)| old.reward != new.reward);
             // The count of rounds stands in for the index of the seal: both are 0 only at genesis.
-            let has_left = !continues_counters(&reading, member, earlier.rounds);
+            let has_left = !continues_counters(&reading, member, SealIndex(earlier.rounds));
 
             let (figures, until) = if has_left {
                 // What it did after the earlier reading is lost.
@@ -634,10 +654,10 @@ fn by_address(registry: &[Registered]) -> BTreeMap<Address, Registered> {
 
 /// The rounds whose counters are compared, with the seal's index if it is still stored: one per day
 /// in the pruned part, and after that the seals around each change of the registry.
-fn sample_rounds(db: &dyn DbView, start: Round, to: Round) -> BTreeMap<Round, Option<u64>> {
+fn sample_rounds(db: &dyn DbView, start: Round, to: Round) -> BTreeMap<Round, Option<SealIndex>> {
     let days = pruned::daily_figure_rounds(db, start).take_while(|round| *round <= to);
     let mut stops: BTreeMap<_, _> = days.map(|round| (round, None)).collect();
-    let lowest = Floor::of(db).seal.max(seal_index_of(db, start).unwrap_or(1));
+    let lowest = Floor::of(db).seal.max(seal_index_of(db, start).unwrap_or(SealIndex(1)));
     let mut next = seal_index_of(db, to).filter(|end| *end >= lowest);
     while let Some(index) = next
         && let Some(stored) = tables::seal(db, index)

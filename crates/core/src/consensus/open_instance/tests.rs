@@ -15,7 +15,7 @@ use crate::contract::event_context::EventContext;
 use crate::finality::certificates::Certificates;
 use crate::fixture::{self, ChainBuilder, Disk};
 use crate::types::checkpoint::Checkpoint;
-use crate::types::clock::{Now, Round};
+use crate::types::clock::{Now, Round, SealIndex};
 use crate::types::key::{Signature, Verifier};
 use crate::types::seal::{Proposal, Step, Vote};
 use crate::types::sign::{ProtectionState, SignState, VoteRecord};
@@ -36,7 +36,7 @@ fn with_waiting_prepare<T>(
     let mut open = OpenInstance::new(&chain, electorate, own, None, now, &ctx.db);
     let mut outcomes = Vec::new();
     let (checkpoint, voter) =
-        (fixture::checkpoint(1, 7), open.proposer(&network, 0).expect("voters"));
+        (fixture::checkpoint(SealIndex(1), 7), open.proposer(&network, 0).expect("voters"));
     open.remember_checkpoint(checkpoint);
     open.feed_input(now, Input::Start, &mut outcomes);
     let (value, signature) = (checkpoint.id(), Signature([1; 64]));
@@ -67,7 +67,7 @@ fn with_waiting_prepare<T>(
 /// that its sign state has from before a restart.
 fn signs_after(verdict: Verdict, before: Option<VoteRecord>) -> VoteRecord {
     with_waiting_prepare(|open, ctx, inputs| {
-        let (value, mut outcomes) = (fixture::checkpoint(1, 7).id(), Vec::new());
+        let (value, mut outcomes) = (fixture::checkpoint(SealIndex(1), 7).id(), Vec::new());
         open.feed_input(ctx.now, Input::Judged { value, verdict }, &mut outcomes);
 
         let (key, verifier) = (fixture::key(1), Verifier::default());
@@ -100,8 +100,9 @@ fn waiting_prepare_is_judged_again_although_the_others_have_ended_its_step() {
 
 #[test]
 fn waiting_prepare_becomes_nil_when_its_value_is_no_longer_acceptable() {
-    let value = Some(fixture::checkpoint(1, 7).id());
-    let prepare = |value| VoteRecord { index: 1, view: 0, step: Step::Prepare, value, lock: None };
+    let value = Some(fixture::checkpoint(SealIndex(1), 7).id());
+    let prepare =
+        |value| VoteRecord { index: SealIndex(1), view: 0, step: Step::Prepare, value, lock: None };
     for (verdict, signs) in [
         (Verdict::Acceptable, value),
         (Verdict::Sound, None),
@@ -143,7 +144,7 @@ fn proposals_that_are_not_kept_displace_no_checkpoint() {
     let mut outcomes = Vec::new();
     open.feed_input(now, Input::Start, &mut outcomes);
     for byte in 0..=u8::MAX {
-        open.remember_checkpoint(fixture::checkpoint(1, byte));
+        open.remember_checkpoint(fixture::checkpoint(SealIndex(1), byte));
     }
 
     let proposer = open.proposer(&network, 0);
@@ -152,8 +153,8 @@ fn proposals_that_are_not_kept_displace_no_checkpoint() {
     };
     let key = fixture::key((1..=4).find(is_proposer).expect("one of four"));
     for byte in 0..50 {
-        let checkpoint = Checkpoint { round: Round(99), ..fixture::checkpoint(1, byte) };
-        let position = (1, 0, Step::Propose);
+        let checkpoint = Checkpoint { round: Round(99), ..fixture::checkpoint(SealIndex(1), byte) };
+        let position = (SealIndex(1), 0, Step::Propose);
         let vote =
             Vote::sign(position, Some(checkpoint.id()), &key, &network, &Verifier::default());
         let proposal = Proposal { vote, checkpoint, prepared: None };
@@ -162,6 +163,6 @@ fn proposals_that_are_not_kept_displace_no_checkpoint() {
     open.advance(&mut ctx, &inputs, &mut Default::default(), &mut outcomes);
     assert_eq!(open.checkpoints.len(), CACHED_CHECKPOINTS_MAX);
     // Two proposals of a view are kept, and take the places of the two oldest.
-    let is_known = |byte| open.checkpoint(&fixture::checkpoint(1, byte).id()).is_some();
+    let is_known = |byte| open.checkpoint(&fixture::checkpoint(SealIndex(1), byte).id()).is_some();
     assert_eq!([1, 2, 255].map(is_known), [false, true, true]);
 }

@@ -11,7 +11,7 @@ use crate::contract::event::PeerId;
 use crate::finality::certificates::Certificates;
 use crate::fixture::{self, ChainBuilder, Disk};
 use crate::p2p::peers::Peers;
-use crate::types::clock::Monotonic;
+use crate::types::clock::{Monotonic, SealIndex};
 use crate::types::hash::Hash;
 use crate::types::key::{Purpose, Verifier};
 use crate::types::network::Network;
@@ -79,7 +79,13 @@ impl Fixture {
 
     fn vote(&self, founder: u8, view: u32, step: Step, byte: u8) -> Vote {
         let value = (byte != 0).then_some(Hash([byte; 32]));
-        Vote::sign((1, view, step), value, &fixture::key(founder), &self.network, &self.theirs)
+        Vote::sign(
+            (SealIndex(1), view, step),
+            value,
+            &fixture::key(founder),
+            &self.network,
+            &self.theirs,
+        )
     }
 
     /// A peer sends votes. Returns how much waits to be verified then.
@@ -104,8 +110,8 @@ impl Fixture {
     }
 
     fn proposal(&self, founder: u8, view: u32, byte: u8) -> Proposal {
-        let checkpoint = fixture::checkpoint(1, byte);
-        let (position, value) = ((1, view, Step::Propose), Some(checkpoint.id()));
+        let checkpoint = fixture::checkpoint(SealIndex(1), byte);
+        let (position, value) = ((SealIndex(1), view, Step::Propose), Some(checkpoint.id()));
         let vote = Vote::sign(position, value, &fixture::key(founder), &self.network, &self.theirs);
         Proposal { vote, checkpoint, prepared: None }
     }
@@ -209,7 +215,7 @@ fn proposer_of_a_later_view_is_computed_only_after_the_signature_is_verified() {
     let electorate = test.certificates.electorate().clone();
     let beacon = test.chain.sealed().state.beacon;
     let is_by = |founder: u8, view| {
-        let proposer = electorate.proposer(&test.network, &beacon, 1, view);
+        let proposer = electorate.proposer(&test.network, &beacon, SealIndex(1), view);
         proposer == electorate.position(&fixture::key(founder).public())
     };
     let other = (2..=4).find(|founder| !is_by(*founder, 1)).expect("not all");
@@ -244,14 +250,15 @@ fn proposal_whose_quorum_was_removed_does_not_replace_the_whole_one() {
     test.move_to(view);
     let electorate = test.certificates.electorate().clone();
     let beacon = test.chain.sealed().state.beacon;
-    let proposer = electorate.proposer(&test.network, &beacon, 1, view);
+    let proposer = electorate.proposer(&test.network, &beacon, SealIndex(1), view);
     let by = |founder: &u8| proposer == electorate.position(&fixture::key(*founder).public());
     let Some(founder) = (2..=4).find(by) else { panic!("the view is ours: take another") };
     let stripped = test.proposal(founder, view, 1);
     let value = Some(stripped.checkpoint.id());
     let prepare = |founder: u8| {
         let key = fixture::key(founder);
-        let vote = Vote::sign((1, 0, Step::Prepare), value, &key, &test.network, &test.theirs);
+        let vote =
+            Vote::sign((SealIndex(1), 0, Step::Prepare), value, &key, &test.network, &test.theirs);
         (electorate.position(&key.public()).expect("a founder"), vote.signature)
     };
     let mut signed: Vec<_> = (1..=4).map(prepare).collect();

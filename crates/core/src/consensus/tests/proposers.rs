@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::fixture;
 use crate::rules::quorum::Electorate;
 use crate::types::checkpoint::Voter;
+use crate::types::clock::SealIndex;
 use crate::types::hash::hash;
 
 /// The proposers of these views, among this many voters.
@@ -12,7 +13,7 @@ fn proposers(count: u8, views: impl Iterator<Item = u32>) -> Vec<Option<u16>> {
     let voter = |number| Voter { public_key: fixture::key(number).public(), weight: 1 };
     let electorate = Electorate::new(&(1..=count).map(voter).collect::<Vec<_>>());
     let (network, beacon) = (fixture::network(1, &[]), hash("beacon", &[]));
-    views.map(|view| electorate.proposer(&network, &beacon, 1, view)).collect()
+    views.map(|view| electorate.proposer(&network, &beacon, SealIndex(1), view)).collect()
 }
 
 #[test]

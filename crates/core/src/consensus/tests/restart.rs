@@ -5,12 +5,13 @@ use std::rc::Rc;
 use super::{BEGIN, agreement, electorate, follow, table, text, value};
 use crate::consensus::instance::Instance;
 use crate::consensus::votes::Agreement;
+use crate::types::clock::SealIndex;
 use crate::types::seal::Step;
 use crate::types::sign::{Lock, VoteRecord};
 
 fn record(view: u32, step: Step, of: &str, lock: Option<(&str, u32)>) -> VoteRecord {
     let lock = lock.map(|(of, view)| Lock { view, value: value(of).unwrap() });
-    VoteRecord { index: 7, view, step, value: value(of), lock }
+    VoteRecord { index: SealIndex(7), view, step, value: value(of), lock }
 }
 
 /// Restores an instance from the last vote before the restart. The first row has what it answers to

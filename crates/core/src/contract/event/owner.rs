@@ -5,19 +5,20 @@ use std::net::Ipv4Addr;
 use serde::{Deserialize, Serialize};
 
 use crate::types::address::Address;
+use crate::types::clock::SealIndex;
 
 /// What is known of a key that comes from a backup file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoredKey {
     /// The index of the newest round seal when the backup was made.
-    pub seal: u64,
+    pub seal: SealIndex,
     /// The members that will never come back. `None` until the owner has checked who has answered.
     pub gone: Option<Vec<Address>>,
 }
 
 impl RestoredKey {
     /// A key whose backup was made at this seal.
-    pub fn new(seal: u64, gone: Option<Vec<Address>>) -> RestoredKey {
+    pub fn new(seal: SealIndex, gone: Option<Vec<Address>>) -> RestoredKey {
         RestoredKey { seal, gone }
     }
 }

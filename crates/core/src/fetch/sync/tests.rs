@@ -17,7 +17,7 @@ use crate::fixture::{self, ChainBuilder, Disk, NO_MEMBER_TESTS};
 use crate::p2p::peers::Peers;
 use crate::rules::refusal::Refusal;
 use crate::types::block::{Block, genesis};
-use crate::types::clock::{Height, Monotonic, Round, Slot};
+use crate::types::clock::{Height, Monotonic, Round, SealIndex, Slot};
 use crate::types::hash::{BlockHash, Hash};
 use crate::types::message::{ByeReason, HEADERS_MAX, PeerMessage, Tip};
 use crate::types::network::Network;
@@ -69,7 +69,7 @@ struct Fixture {
 }
 
 fn tip_at(point: Point, weight: u64) -> Tip {
-    let seal = SealRef { index: 0, checkpoint: Hash([0; 32]) };
+    let seal = SealRef { index: SealIndex(0), checkpoint: Hash([0; 32]) };
     Tip { point, round: Round(0), slot: Slot(0), weight, seal, forger: None }
 }
 

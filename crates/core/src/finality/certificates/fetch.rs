@@ -25,7 +25,7 @@ use crate::contract::pruned;
 use crate::contract::tables::{self, DbView, Table};
 use crate::finality::backoff::Backoff;
 use crate::p2p::peers::{Lottery, Peer, Peers, answer_ms};
-use crate::types::clock::Monotonic;
+use crate::types::clock::{Monotonic, SealIndex};
 use crate::types::codec;
 use crate::types::message::{ByeReason, PeerMessage, SEALS_BYTES_MAX, SEALS_MAX};
 use crate::types::point::SealRef;
@@ -49,7 +49,7 @@ pub(crate) struct SealFetcher {
     already_asked: BTreeSet<(PeerId, OlderSeal)>,
     /// The index of a restart that we follow although it is void. Others may have a certificate for
     /// it, which we would never meet, since we ask only for the seals after ours.
-    contested_index: Option<u64>,
+    contested_index: Option<SealIndex>,
     /// How many seals that we already hold are requested again from each peer. The default is 1.
     seal_overlap_by_peer: BTreeMap<PeerId, u64>,
     /// Who sent our last seal. If that is discarded, others are asked first.
@@ -73,11 +73,11 @@ struct SealRequest {
     peer: PeerId,
     number: u32,
     /// The seals after this index were asked for.
-    after_index: u64,
+    after_index: SealIndex,
     sent: Monotonic,
     /// The newest seal that the peer showed. `None` if we ask for a certificate that it need not
     /// have.
-    announced_seal_index: Option<u64>,
+    announced_seal_index: Option<SealIndex>,
 }
 
 /// The seals of one answer, while they are being verified.
@@ -140,8 +140,8 @@ impl SealFetcher {
         &mut self,
         ctx: &mut EventContext,
         peer: PeerId,
-        after: u64,
-        announced_seal_index: Option<u64>,
+        after: SealIndex,
+        announced_seal_index: Option<SealIndex>,
     ) {
         self.last_request_number = self.last_request_number.wrapping_add(1);
         let number = self.last_request_number;
@@ -182,7 +182,7 @@ impl Certificates {
     }
 
     /// Names the index of a voided restart that we follow, so that we look for a seal against it.
-    pub(crate) fn set_contested_index(&mut self, index: Option<u64>) {
+    pub(crate) fn set_contested_index(&mut self, index: Option<SealIndex>) {
         if self.fetch.contested_index != index {
             self.fetch.contested_index = index;
             self.fetch.ask_everybody_again(OlderSeal::Contested);
@@ -265,7 +265,9 @@ impl Certificates {
         for peer in peers.ready() {
             let Some(tip) = peer.tip else { continue };
             let is_newer = tip.seal.index > ours.index;
-            let is_rival = tip.seal.index == ours.index && tip.seal.index > 0 && tip.seal != ours;
+            let is_rival = tip.seal.index == ours.index
+                && tip.seal.index > SealIndex::GENESIS
+                && tip.seal != ours;
             let is_pruned = peer
                 .has_blocks_from
                 .is_some_and(|floor| pruned::may_lack_block(floor, self.last.height));
@@ -278,12 +280,15 @@ impl Certificates {
             return false;
         };
 
-        let promised = peers.get(peer).and_then(|peer| peer.tip).map_or(0, |tip| tip.seal.index);
+        let promised = peers
+            .get(peer)
+            .and_then(|peer| peer.tip)
+            .map_or(SealIndex::GENESIS, |tip| tip.seal.index);
         let overlap = fetch.seal_overlap_by_peer.get(&peer).copied().unwrap_or(1);
         // If our newest seal is a listed one without a certificate, peers do not have one either,
         // and cannot send it again.
         let overlap = if self.is_last_certified { overlap } else { 0 };
-        let after = self.last.index.saturating_sub(overlap);
+        let after = self.last.index.minus(overlap);
         fetch.send_request(ctx, peer, after, Some(promised));
         true
     }
@@ -292,7 +297,7 @@ impl Certificates {
     /// we do not hold. False when there is no such member.
     fn ask_for_contested_seal(&mut self, ctx: &mut EventContext, peers: &Peers) -> bool {
         let Some(index) = self.fetch.contested_index else { return false };
-        if !(1..=self.last.index).contains(&index) {
+        if !(SealIndex(1)..=self.last.index).contains(&index) {
             return false;
         }
 
@@ -354,7 +359,7 @@ impl Certificates {
         if !indices.clone().is_sorted_by(|one, next| one.checked_add(1) == Some(*next)) {
             return Err(ByeReason::Invalid);
         }
-        if indices.next().is_some_and(|first| first != request.after_index.saturating_add(1)) {
+        if indices.next().is_some_and(|first| first != request.after_index.next()) {
             // Request numbers begin anew after a jump, so this may answer an earlier request.
             self.fetch.penalize_and_back_off(peers, from, ctx.now.mono);
             return Ok(false);
@@ -381,7 +386,7 @@ impl Certificates {
             unverified: seals.to_vec().into(),
             verified_signatures: 0,
             // All nodes have genesis in common.
-            has_common_seal: request.after_index == 0,
+            has_common_seal: request.after_index == SealIndex::GENESIS,
             has_new_seal: false,
             is_complete,
             response_time_ms,
@@ -415,9 +420,9 @@ impl Certificates {
         &mut self,
         ctx: &mut EventContext,
         peers: &mut Peers,
-        index: u64,
+        index: SealIndex,
     ) -> Option<PeerId> {
-        for index in index..=self.last.index {
+        for index in index.through(self.last.index) {
             ctx.db.delete(Table::Seals, tables::index_key(index));
         }
         let source = self.fetch.last_seal_sender.take();
@@ -436,7 +441,8 @@ impl Certificates {
     fn check_signatures_ahead(&self, most: usize) {
         let Some(page) = &self.fetch.page else { return };
         let certificates = page.unverified.iter().map(|seal| &seal.certificate);
-        let next = certificates.zip(self.last.index + 1..).take_while(|(certificate, index)| {
+        let following = (self.last.index + 1).through(SealIndex::MAX);
+        let next = certificates.zip(following).take_while(|(certificate, index)| {
             certificate.checkpoint.index == *index
                 && certificate.checkpoint.signers == self.last.voters
                 && certificate.signatures.len() < most

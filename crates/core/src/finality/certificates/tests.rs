@@ -16,7 +16,7 @@ use crate::p2p::peers::Peers;
 use crate::rules::quorum::{Electorate, QuorumError};
 use crate::rules::sealed::Anchor;
 use crate::types::checkpoint::{Checkpoint, Voter, voters_digest};
-use crate::types::clock::{Height, Round, Slot};
+use crate::types::clock::{Height, Round, SealIndex, Slot};
 use crate::types::hash::{BlockHash, Hash, hash};
 use crate::types::message::{ByeReason, PeerMessage, STATE_PART_BYTES, Tip};
 use crate::types::network::Network;
@@ -48,7 +48,7 @@ fn voters(network: &Network, numbers: &[u8]) -> Vec<Voter> {
 impl SealChain {
     fn new(builder: &ChainBuilder) -> SealChain {
         let genesis = Anchor::genesis(&builder.network).state;
-        let last = genesis.checkpoint(0, Height(0), BlockHash(Hash([0; 32])));
+        let last = genesis.checkpoint(SealIndex(0), Height(0), BlockHash(Hash([0; 32])));
         SealChain { seals: Vec::new(), last, electorate: Electorate::new(&genesis.voters) }
     }
 
@@ -58,8 +58,8 @@ impl SealChain {
         let block = BlockHash(hash("block", &[about.as_bytes(), &index.to_be_bytes()]));
         Checkpoint {
             index,
-            round: Round(index),
-            height: Height(3 * index),
+            round: Round(index.0),
+            height: Height(3 * index.0),
             block,
             state: block.0,
             signers: self.last.voters,
@@ -91,10 +91,10 @@ impl SealChain {
     fn grow(&mut self, builder: &ChainBuilder, count: u64, about: &str) {
         for _ in 0..count {
             let checkpoint = self.next(about);
-            let other = u8::try_from(1 + checkpoint.index % 50).expect("small");
+            let other = u8::try_from(1 + checkpoint.index.0 % 50).expect("small");
             let next = [1, 2, 3, 4, 5 + other];
             let next = voters(&builder.network, &next);
-            let changes = checkpoint.index.is_multiple_of(3);
+            let changes = checkpoint.index.0.is_multiple_of(3);
             self.push(builder, checkpoint, changes.then_some(next));
         }
     }
@@ -107,7 +107,7 @@ struct Fixture {
     peers: Peers,
     ms: u64,
     /// The last request that we asked: whom, its number, and after which seal.
-    question: Option<(PeerId, u32, u64)>,
+    question: Option<(PeerId, u32, SealIndex)>,
 }
 
 impl Fixture {
@@ -144,12 +144,12 @@ impl Fixture {
 
     /// A peer connects and shows a seal of this index that we do not know. Returns what we ask
     /// because of it.
-    fn join(&mut self, number: u8, index: u64) -> Option<(PeerId, u32, u64)> {
+    fn join(&mut self, number: u8, index: SealIndex) -> Option<(PeerId, u32, SealIndex)> {
         self.join_with(number, SealRef { index, checkpoint: Hash([0; 32]) })
     }
 
     /// A peer connects and shows this seal. Returns what we ask because of it.
-    fn join_with(&mut self, number: u8, seal: SealRef) -> Option<(PeerId, u32, u64)> {
+    fn join_with(&mut self, number: u8, seal: SealRef) -> Option<(PeerId, u32, SealIndex)> {
         let id = u64::from(number);
         let (_, sent) = self.event(|test, ctx| {
             assert!(test.builder.connect(&mut test.peers, ctx, id, number, true));
@@ -184,7 +184,7 @@ impl Fixture {
     }
 
     /// What we ask after some time.
-    fn later(&mut self, ms: u64) -> Option<(PeerId, u32, u64)> {
+    fn later(&mut self, ms: u64) -> Option<(PeerId, u32, SealIndex)> {
         self.ms += ms;
         asked(&self.event(|_, _| {}).1)
     }
@@ -194,7 +194,7 @@ fn open(builder: &ChainBuilder, disk: &Disk) -> Result<Certificates, &'static st
     Certificates::open(builder.network.clone(), builder.verifier.clone(), disk)
 }
 
-fn asked(sent: &[(PeerId, PeerMessage)]) -> Option<(PeerId, u32, u64)> {
+fn asked(sent: &[(PeerId, PeerMessage)]) -> Option<(PeerId, u32, SealIndex)> {
     sent.iter().find_map(|(peer, message)| {
         let PeerMessage::WantSeals { request, after } = message else { return None };
         Some((*peer, *request, *after))
@@ -267,7 +267,8 @@ fn damaged_record_is_an_error_at_open() {
     // Damage the last seal, or the seal that brought its voters.
     for index in [4, 3] {
         let mut disk = test.disk.clone();
-        let record = disk.entries.get_mut(&(Table::Seals, index_key(index))).expect("there");
+        let record =
+            disk.entries.get_mut(&(Table::Seals, index_key(SealIndex(index)))).expect("there");
         record.truncate(40);
         assert!(open(&test.builder, &disk).is_err(), "{index}");
     }
@@ -309,18 +310,18 @@ fn late_peer_is_passed_over_and_another_one_is_asked() {
     let mut test = Fixture::new(network());
     let mut line = SealChain::new(&test.builder);
     line.grow(&test.builder, 2, "a");
-    let (first, ..) = test.join(2, 2).expect("it has newer ones");
-    assert_eq!((first, test.join(3, 2)), (PeerId(2), None), "one at a time");
+    let (first, ..) = test.join(2, SealIndex(2)).expect("it has newer ones");
+    assert_eq!((first, test.join(3, SealIndex(2))), (PeerId(2), None), "one at a time");
     let (second, number, _) = test.later(ANSWER_MS).expect("another");
     assert_eq!(second, PeerId(3));
     // An answer that comes too late is ignored, and the peer is not blamed.
     assert_eq!(test.answer(first, number - 1, &line.seals), (0, CheckedPage::default()));
-    assert_eq!(test.certificates.last().index, 0);
+    assert_eq!(test.certificates.last().index, SealIndex(0));
     test.event(|test, ctx| test.peers.on_disconnected(ctx, second, Blame::None));
     let (third, number, after) = test.later(2 * ANSWER_MS).expect("the first one again");
-    assert_eq!((third, after), (PeerId(2), 0));
+    assert_eq!((third, after), (PeerId(2), SealIndex(0)));
     assert_eq!(test.answer(third, number, &line.seals).1, CheckedPage::default());
-    assert_eq!(test.certificates.last().index, 2);
+    assert_eq!(test.certificates.last().index, SealIndex(2));
 }
 
 #[test]
@@ -328,12 +329,12 @@ fn peer_with_no_or_other_seals_is_passed_over_and_with_unordered_ones_is_blamed(
     let mut test = Fixture::new(network());
     let mut line = SealChain::new(&test.builder);
     line.grow(&test.builder, 2, "a");
-    let (peer, number, _) = test.join(2, 2).expect("it has newer ones");
+    let (peer, number, _) = test.join(2, SealIndex(2)).expect("it has newer ones");
     assert_eq!(test.answer(peer, number, &[]).1, CheckedPage::default());
     assert_eq!(test.later(1), None, "nobody else");
-    let (peer, number, _) = test.join(3, 2).expect("somebody else");
+    let (peer, number, _) = test.join(3, SealIndex(2)).expect("somebody else");
     assert_eq!(test.answer(peer, number, &line.seals[1..]).1, CheckedPage::default());
-    let (peer, number, _) = test.join(4, 2).expect("a third one");
+    let (peer, number, _) = test.join(4, SealIndex(2)).expect("a third one");
     line.seals.reverse();
     let (_, checked) = test.answer(peer, number, &line.seals);
     assert_eq!(checked.blamed, Some((peer, ByeReason::Invalid)));
@@ -349,22 +350,22 @@ fn peer_is_blamed_for_wrong_certificate_only_after_a_common_seal() {
     }
     let mut forged = line.seals.clone();
     forged[2].certificate.signatures[1] = forged[3].certificate.signatures[1];
-    let (peer, number, after) = test.join(2, 5).expect("it has newer ones");
-    assert_eq!(after, 1, "our last one too");
+    let (peer, number, after) = test.join(2, SealIndex(5)).expect("it has newer ones");
+    assert_eq!(after, SealIndex(1), "our last one too");
     let (_, checked) = test.answer(peer, number, &forged[1..]);
     assert_eq!(checked.blamed, Some((peer, ByeReason::Invalid)));
-    assert_eq!(test.certificates.last().index, 2);
+    assert_eq!(test.certificates.last().index, SealIndex(2));
     // A peer with other voters from the first seal on: nothing shows who is right, so it is not
     // blamed.
     let mut other = SealChain::new(&test.builder);
     let changed = voters(&test.builder.network, &[30, 31, 32, 33]);
     other.push(&test.builder, other.next("b"), Some(changed));
     other.grow(&test.builder, 3, "b");
-    let (peer, number, _) = test.join(3, 5).expect("it has newer ones");
+    let (peer, number, _) = test.join(3, SealIndex(5)).expect("it has newer ones");
     let (_, checked) = test.answer(peer, number, &other.seals[1..]);
     assert_eq!(checked, CheckedPage::default());
     assert_eq!(test.later(1), None, "it is passed over");
-    assert_eq!(test.certificates.last().index, 2);
+    assert_eq!(test.certificates.last().index, SealIndex(2));
 }
 
 #[test]
@@ -386,11 +387,11 @@ fn halves_with_different_voters_find_their_last_common_seal() {
     let changed = voters(&test.builder.network, &[30, 31, 32, 33]);
     other.push(&test.builder, other.next("b"), Some(changed));
     (0..4).for_each(|_| other.push(&test.builder, other.next("b"), None));
-    let (mut asked, mut found) = (test.join(2, 6), None);
-    for due in [3, 2, 0] {
+    let (mut asked, mut found) = (test.join(2, SealIndex(6)), None);
+    for due in [3, 2, 0].map(SealIndex) {
         let (peer, number, after) = asked.expect("it has newer ones");
         assert_eq!((after, &found), (due, &None), "twice as far back each time");
-        let from = usize::try_from(after).expect("few");
+        let from = usize::try_from(after.0).expect("few");
         let (_, checked) = test.answer(peer, number, &other.seals[from..]);
         assert_eq!(checked.blamed, None);
         found = checked.conflict;
@@ -428,7 +429,7 @@ fn second_checkpoint_halts_for_the_newest_seal_and_is_only_recorded_for_older_on
     other.grow(&test.builder, 2, "b");
     assert_eq!(test.add(&line.seals[0]), AddSealResult::Added);
     assert_eq!(test.add(&line.seals[1]), AddSealResult::Added);
-    let (peer, number, _) = test.join(2, 3).expect("it has newer ones");
+    let (peer, number, _) = test.join(2, SealIndex(3)).expect("it has newer ones");
     let (_, checked) = test.answer(peer, number, &other.seals);
     let conflict = checked.conflict.expect("both are well certified");
     assert_eq!(conflict.ruling, Ruling::Halts);
@@ -448,7 +449,7 @@ fn second_checkpoint_halts_for_the_newest_seal_and_is_only_recorded_for_older_on
 fn sealed_state_is_served_in_parts() {
     let mut test = Fixture::new(network());
     let whole: Vec<u8> = (0..=255).cycle().take(STATE_PART_BYTES + 10).collect();
-    test.disk.entries.insert((Table::States, index_key(7)), whole.clone());
+    test.disk.entries.insert((Table::States, index_key(SealIndex(7))), whole.clone());
     let mut part = |index, part| {
         let (_, sent) = test
             .event(|_, ctx| ctx.out.send(PeerId(2), serve::state_part(&ctx.db, 1, index, part)));
@@ -456,7 +457,7 @@ fn sealed_state_is_served_in_parts() {
     };
     let mut got = Vec::new();
     for number in 0..2 {
-        let PeerMessage::State { bytes_total, bytes, .. } = part(7, number) else {
+        let PeerMessage::State { bytes_total, bytes, .. } = part(SealIndex(7), number) else {
             panic!("a part")
         };
         assert_eq!(bytes_total as usize, whole.len());
@@ -464,6 +465,9 @@ fn sealed_state_is_served_in_parts() {
     }
     assert!(got == whole);
     for (index, number) in [(7, 2), (7, u32::MAX), (8, 0)] {
-        assert!(matches!(part(index, number), PeerMessage::Gone { .. }), "{index} {number}");
+        assert!(
+            matches!(part(SealIndex(index), number), PeerMessage::Gone { .. }),
+            "{index} {number}"
+        );
     }
 }

@@ -8,7 +8,7 @@ use crate::blocks::chain::{Chain, previous_of};
 use crate::contract::event::PeerId;
 use crate::p2p::peers::Peers;
 use crate::rules::validity::CLOCK_SKEW_MS_MAX;
-use crate::types::clock::{Clock, Monotonic, Now, Round, Timestamp};
+use crate::types::clock::{Clock, Monotonic, Now, Round, SealIndex, Timestamp};
 use crate::types::hash::TxId;
 use crate::types::header::SignedHeader;
 use crate::types::point::Point;
@@ -26,7 +26,7 @@ pub(super) struct AnnouncedBlock {
     /// The ids of the block's messages. They have been checked against the root in the header.
     pub(super) message_ids: Vec<TxId>,
     /// The index of the newest seal that we had adopted when we last looked at the block.
-    pub(super) seal_index_at_last_check: u64,
+    pub(super) seal_index_at_last_check: SealIndex,
     /// Whether the block waits for the seal of its parent, as a further block does, and one on a
     /// proposer's block.
     pub(super) awaits_parent_seal: bool,

@@ -21,6 +21,7 @@ use crate::p2p::peers::Peers;
 use crate::rules::refusal::Refusal;
 use crate::rules::sealed::SealedState;
 use crate::types::checkpoint::Checkpoint;
+use crate::types::clock::SealIndex;
 use crate::types::evidence::Evidence;
 use crate::types::message::ByeReason;
 use crate::types::seal::{Quorum, Seal, Step, Vote};
@@ -113,7 +114,7 @@ impl Blocks {
     }
 
     /// Tells the chain about the stored certificate with this index, and returns that certificate.
-    pub(in crate::node) fn certify(&mut self, index: u64, db: &dyn DbView) -> Option<Quorum> {
+    pub(in crate::node) fn certify(&mut self, index: SealIndex, db: &dyn DbView) -> Option<Quorum> {
         let stored = tables::seal(db, index)?;
         self.chain.certified(stored.checkpoint(), db);
         self.sync.wake();
@@ -230,7 +231,7 @@ impl Blocks {
         let next = self.network.listed(adopted.index + 1)?;
 
         let is_restart = next.voters.is_some() && !self.network.restart_keys().is_empty();
-        let is_the_cause = index >= next.checkpoint.index && adopted.index > 0;
+        let is_the_cause = index >= next.checkpoint.index && adopted.index > SealIndex::GENESIS;
         (is_restart && is_the_cause).then_some((next.checkpoint, adopted))
     }
 

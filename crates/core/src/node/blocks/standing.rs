@@ -14,6 +14,7 @@ use crate::finality::certificates::Certificates;
 use crate::membership::past;
 use crate::types::address::Address;
 use crate::types::checkpoint::Checkpoint;
+use crate::types::clock::SealIndex;
 use crate::types::hash::Hash;
 use crate::types::key::PublicKey;
 use crate::types::name::Name;
@@ -70,8 +71,13 @@ impl OwnMembership {
     }
 
     /// Looks for our key in the registries of the seals from `first` to `last`.
-    pub(super) fn find_own_key_in_seals(&mut self, first: u64, last: u64, db: &dyn DbView) {
-        let after = first.saturating_sub(1);
+    pub(super) fn find_own_key_in_seals(
+        &mut self,
+        first: SealIndex,
+        last: SealIndex,
+        db: &dyn DbView,
+    ) {
+        let after = first.previous();
         self.was_member = self.was_member || past::was_registered(db, after, last, &self.address);
     }
 

@@ -19,7 +19,7 @@ use crate::node::storage::Storage;
 use crate::records::filter::Filter;
 use crate::records::index::RecordIndex;
 use crate::types::address::Address;
-use crate::types::clock::{Height, Round};
+use crate::types::clock::{Height, Round, SealIndex};
 use crate::types::cold_key::{
     ColdAnswer, ColdKey, ColdMessage, ColdRefusal, KeyReplacement, TOPIC,
 };
@@ -40,7 +40,7 @@ pub(super) struct ColdKeyReader {
     /// and round.
     unverified_orders: VecDeque<(KeyReplacement, PublicKey, Round)>,
     /// The index of the last seal up to which all records have been read.
-    scanned_seal_index: Option<u64>,
+    scanned_seal_index: Option<SealIndex>,
     /// The cold key of each member at `scanned_seal_index`.
     keys_by_member: BTreeMap<Address, ColdKey>,
     /// The last order that we have written for each seat, so that a repeated request writes

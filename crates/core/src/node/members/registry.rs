@@ -13,7 +13,7 @@ use crate::node::replica::Replica;
 use crate::p2p::address_book::AddressBook;
 use crate::p2p::peers::Target;
 use crate::types::checkpoint::{Checkpoint, Registered};
-use crate::types::clock::{Monotonic, Now, Round, Slot};
+use crate::types::clock::{Monotonic, Now, Round, SealIndex, Slot};
 use crate::types::hash::{Hash, hash};
 use crate::types::key::PublicKey;
 use crate::types::message::compact::RegistryChanges;
@@ -59,7 +59,7 @@ pub(super) enum WantedReaders {
 #[derive(PartialEq, Eq)]
 struct SettleInputs {
     round: Round,
-    seal_index: u64,
+    seal_index: SealIndex,
     ledger_revision: u64,
     connection_changes: u64,
     wanted: WantedReaders,

@@ -14,7 +14,7 @@ use crate::node::storage::Storage;
 use crate::rules::refusal::Refusal;
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
-use crate::types::clock::{DAY_MS, Height, Monotonic, Now, Round};
+use crate::types::clock::{DAY_MS, Height, Monotonic, Now, Round, SealIndex};
 use crate::types::name::title;
 
 /// A status names at most this many members that have not updated yet.
@@ -73,7 +73,7 @@ impl Members {
 
         // A node that catches up with an old network sees its first seals, too, but long after
         // their rounds.
-        let is_founding = sealed.seal.index < FOUNDING_PERIOD_SEALS
+        let is_founding = sealed.seal.index < SealIndex(FOUNDING_PERIOD_SEALS)
             && round.0 <= state.round.0 + FOUNDING_PERIOD_SEALS;
         upgrade.has_run_since_founding |= is_founding && replica.network.profile.is_some();
 

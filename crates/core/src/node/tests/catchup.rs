@@ -15,7 +15,7 @@ use crate::finality::certificates::AddSealResult;
 use crate::fixture::single_node::SingleNode;
 use crate::fixture::{self, ChainBuilder, Disk, key};
 use crate::types::block::Block;
-use crate::types::clock::{Height, Monotonic, Now, Round, Slot};
+use crate::types::clock::{Height, Monotonic, Now, Round, SealIndex, Slot};
 use crate::types::hash::{BlockHash, Hash, TxId};
 use crate::types::key::Verifier;
 use crate::types::message::{ByeReason, PeerMessage, Tip};
@@ -122,7 +122,7 @@ struct World {
     /// The ids of the messages that the node has announced to peers.
     announced: BTreeSet<TxId>,
     /// The conflicting certificates that the node has reported, by seal index.
-    conflicts: Vec<(u64, Ruling)>,
+    conflicts: Vec<(SealIndex, Ruling)>,
 }
 
 fn open(builder: &ChainBuilder, disk: &Disk, now: Now) -> Node {

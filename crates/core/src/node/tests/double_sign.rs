@@ -13,7 +13,7 @@ use crate::contract::tables::{Overlay, Table};
 use crate::finality::halt::{self, HaltReason};
 use crate::fixture::{self, ChainBuilder, Disk};
 use crate::types::checkpoint::Checkpoint;
-use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};
+use crate::types::clock::{Height, Monotonic, Now, Round, SealIndex, Slot, Timestamp};
 use crate::types::codec;
 use crate::types::endpoint::Endpoint;
 use crate::types::hash::{BlockHash, Hash};
@@ -91,7 +91,10 @@ fn node_signs_after_listening_and_does_not_listen_again_after_a_restart() {
         assert!(world.nodes[0].status(world.now()).sign_state.proven);
         // A quorum needs node 0, so a seal shows that it has voted.
         assert!(world.disks[0].signed.vote.is_some(), "it votes in the instance that was open");
-        assert!(world.nodes[1].status(world.now()).seal.index > 0, "{protection:?}");
+        assert!(
+            world.nodes[1].status(world.now()).seal.index > SealIndex::GENESIS,
+            "{protection:?}"
+        );
     }
 }
 
@@ -107,12 +110,12 @@ impl World {
 fn sign_state_older_than_own_vote_in_the_newest_seal_is_noticed_at_start() {
     for forget in [(|signed| signed.vote = None) as fn(&mut SignState), |signed| {
         if let Some(vote) = &mut signed.vote {
-            vote.index = 1;
+            vote.index = SealIndex(1);
         }
     }] {
         let mut world = World::new(2);
         world.run_until(3 * ROUND_MS);
-        assert!(world.nodes[0].status(world.now()).seal.index > 1);
+        assert!(world.nodes[0].status(world.now()).seal.index > SealIndex(1));
         world.restart();
         world.deliver(0, Input::Wake);
         assert_eq!(world.disks[0].signed.protection, ProtectionState::Proven, "it is up to date");
@@ -144,7 +147,7 @@ fn node_goes_on_after_waiting_though_a_second_node_had_contradicted_it() {
     world.run_until(7 * ROUND_MS);
     assert_eq!(world.disks[0].signed.protection, ProtectionState::Proven);
     let status = world.nodes[0].status(world.now());
-    assert!(status.duties.forged > 0 && status.seal.index > 4, "{status:?}");
+    assert!(status.duties.forged > 0 && status.seal.index > SealIndex(4), "{status:?}");
     world.restart();
     world.run_until(8 * ROUND_MS);
     assert!(world.nodes[0].status(world.now()).sign_state.proven);
@@ -184,7 +187,7 @@ fn node_whose_key_signs_elsewhere_stops_after_all_is_on_disk() {
         timestamp: world.now().wall,
         previous: BlockHash(Hash([1; 32])),
         messages_root: crate::types::block::messages_root(&[]),
-        seal: SealRef { index: 0, checkpoint: Hash::default() },
+        seal: SealRef { index: SealIndex(0), checkpoint: Hash::default() },
         reveal: None,
         forger: fixture::key(1).public(),
     };
@@ -302,7 +305,7 @@ fn peer_with_a_forged_vote_of_ours_is_banned_and_its_forged_quorums_are_ignored(
 
 /// Halts node 0 with a made-up reason.
 fn halt_first(world: &mut World) {
-    let checkpoint = Checkpoint { round: Round(0), ..fixture::checkpoint(1, 1) };
+    let checkpoint = Checkpoint { round: Round(0), ..fixture::checkpoint(SealIndex(1), 1) };
     let certificate = Box::new(Quorum::new(checkpoint, 0, &[]));
     let reason = HaltReason::State { certificate, ours: Hash([2; 32]) };
     let before = world.disks[0].clone();
@@ -322,7 +325,7 @@ fn halted_node_does_not_vote() {
     world.run_until(ROUND_MS + 2 * SLOT_MS);
     let signed = world.disks[0].signed;
     assert!(signed.vote.is_some(), "it voted in the round before");
-    assert_eq!(world.nodes[1].status(world.now()).seal.index, 1);
+    assert_eq!(world.nodes[1].status(world.now()).seal.index, SealIndex(1));
     halt_first(&mut world);
     world.run_until(3 * ROUND_MS);
     let after = world.disks[0].signed;
@@ -332,14 +335,14 @@ fn halted_node_does_not_vote() {
         "neither a vote nor a block"
     );
     let status = world.nodes[1].status(world.now());
-    assert_eq!(status.seal.index, 1, "without it there is no quorum");
+    assert_eq!(status.seal.index, SealIndex(1), "without it there is no quorum");
     let open = status.seal.open.expect("the other one waits");
-    assert_eq!((open.index, open.late, open.missing_count), (2, true, 1));
+    assert_eq!((open.index, open.late, open.missing_count), (SealIndex(2), true, 1));
     // Once the halt is cleared, the node votes again.
     world.disks[0].write(halt::clear());
     world.restart();
     world.run_until(5 * ROUND_MS);
-    assert!(world.nodes[1].status(world.now()).seal.index > 1);
+    assert!(world.nodes[1].status(world.now()).seal.index > SealIndex(1));
     let index = |signed: &SignState| signed.vote.map(|vote| vote.index);
     assert!(index(&world.disks[0].signed) > index(&signed));
 }

@@ -8,6 +8,7 @@ use crate::contract::status::Status;
 use crate::contract::tables::Overlay;
 use crate::fixture::ChainBuilder;
 use crate::types::block::messages_root;
+use crate::types::clock::SealIndex;
 use crate::types::evidence::OffenceKind;
 use crate::types::hash::TxId;
 use crate::types::header::{Header, SignedHeader};
@@ -185,7 +186,7 @@ impl Line {
         for index in [0, MIDDLE, END] {
             assert_eq!(self.evidence(index), [(kind, true)], "node {index}");
             let sealed = self.nodes[index].replica.chain().sealed();
-            assert!(sealed.seal.index > 0, "three of four are enough");
+            assert!(sealed.seal.index > SealIndex::GENESIS, "three of four are enough");
             assert!(sealed.state.penalties.iter().any(|it| it.address == address));
             assert_eq!(self.status(index).tip, self.status(0).tip);
             assert_eq!(self.status(index).duties.missed, 0, "node {index}");
@@ -204,7 +205,7 @@ fn both_votes_of_an_equivocation_reach_a_node_that_saw_neither() {
     line.run(2 * SLOT_MS);
     let vote = |byte: u8| {
         let value = Some(Hash([byte; 32]));
-        let position = (1, 0, Step::Prepare);
+        let position = (SealIndex(1), 0, Step::Prepare);
         Vote::sign(position, value, &fixture::key(OFFENDER), &line.network, &line.verifier)
     };
     let (first, second) = (vote(1), vote(2));
@@ -215,7 +216,7 @@ fn both_votes_of_an_equivocation_reach_a_node_that_saw_neither() {
     line.say(PeerMessage::Vote(second));
     line.say(PeerMessage::Vote(first));
     assert_eq!(line.sent.len(), told, "once");
-    line.ends_in_a_penalty(OffenceKind::Votes { index: 1 });
+    line.ends_in_a_penalty(OffenceKind::Votes { index: SealIndex(1) });
 }
 
 #[test]

@@ -13,7 +13,7 @@ use crate::rules::heard::{EarlierSeals, heartbeat_tag};
 use crate::rules::sealed::Anchor;
 use crate::types::address::Address;
 use crate::types::checkpoint::{Checkpoint, Registered, Voter, voters_digest};
-use crate::types::clock::{Height, Round, Timestamp};
+use crate::types::clock::{Height, Round, SealIndex, Timestamp};
 use crate::types::codec;
 use crate::types::cold_key::{ColdAnswer, ColdKey, ColdMessage, ColdRefusal, KeyReplacement, Role};
 use crate::types::contact::Contact;
@@ -148,7 +148,7 @@ fn registered() -> Registered {
 fn restart(signer: u8, network: &Network) -> Restart {
     let voters = vec![Voter { public_key: key(1).public(), weight: 2 }];
     let checkpoint = Checkpoint {
-        index: 300,
+        index: SealIndex(300),
         round: Round(301),
         height: Height(302),
         block: BlockHash(any_hash("block")),
@@ -222,7 +222,7 @@ fn add_spaces(frames: &mut Frames) {
     let mut add = |name, message| frames.add(name, PeerMessage::Space(message));
     let request = 300;
     add("space_want_index", SpaceMessage::WantIndex { request });
-    add("space_index", SpaceMessage::Index { request, index: 7 });
+    add("space_index", SpaceMessage::Index { request, index: SealIndex(7) });
 
     let part = SnapshotPart { topic: "kv:home".to_owned(), height: Height(301), number: 2 };
     add("space_want_part", SpaceMessage::WantPart { request, part });
@@ -447,7 +447,7 @@ fn add_compact_messages(frames: &mut Frames) {
         EqualVotes { view: 4, step, value, positions: positions(), signatures }
     };
     let groups = vec![group(Step::Prepare, Some(any_hash("value"))), group(Step::Commit, None)];
-    let votes = PackedVotes { voters, index: 300, groups };
+    let votes = PackedVotes { voters, index: SealIndex(300), groups };
     frames.compact("compact_votes", CompactMessage::Votes(votes));
 
     let (registry, since) = (any_hash("registry"), any_hash("since"));
@@ -554,7 +554,7 @@ fn expiring_write_keeps_its_idempotency_key() {
 #[test]
 fn heartbeat_of_a_coin_keeps_its_proof_of_life() {
     let (coin, sender) = (coin(), key(1));
-    let seal = SealRef { index: 300, checkpoint: any_hash("checkpoint") };
+    let seal = SealRef { index: SealIndex(300), checkpoint: any_hash("checkpoint") };
     let seal_tag = heartbeat_tag(&seal, &sender.public());
     let body = Body::Heartbeat { version: 0x0102_0003, commitment: any_hash("secret"), seal_tag };
     let heartbeat = Tx::sign(Round(301), body, &sender, &coin, &Verifier::default());

@@ -10,6 +10,7 @@ use crate::fixture::ChainBuilder;
 use crate::rules::quorum::Electorate;
 use crate::types::block::Block;
 use crate::types::checkpoint::Checkpoint;
+use crate::types::clock::SealIndex;
 use crate::types::message::{ANCESTORS_MAX, ByeReason};
 use crate::types::point::Point;
 use crate::types::seal::{Quorum, Vote};
@@ -97,7 +98,7 @@ impl Fixture {
     fn prepared(&self, block: &Block) -> Quorum {
         let header = &block.header.header;
         let checkpoint = Checkpoint {
-            index: 1,
+            index: SealIndex(1),
             round: header.round,
             height: header.height,
             block: block.header.hash(),
@@ -106,7 +107,7 @@ impl Fixture {
         let electorate = Electorate::new(&self.builder.anchor.state.voters);
         let mut votes: Vec<_> = VOTERS
             .map(|number| {
-                let (place, value) = ((1, 0, Step::Prepare), Some(checkpoint.id()));
+                let (place, value) = ((SealIndex(1), 0, Step::Prepare), Some(checkpoint.id()));
                 let (network, verifier) = (&self.builder.network, &self.builder.verifier);
                 let vote = Vote::sign(place, value, &fixture::key(number), network, verifier);
                 (electorate.position(&vote.voter).expect("a founder"), vote.signature)

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::contract::event::Blame;
+use crate::types::clock::SealIndex;
 
 #[test]
 fn round_is_sealed_in_its_seal_slot() {
@@ -10,13 +11,17 @@ fn round_is_sealed_in_its_seal_slot() {
         world.run_until(6 * SLOT_MS - SLOT_MS / 2);
         for node in &world.nodes {
             let seal = node.status(world.now()).seal;
-            assert_eq!((seal.index, seal.round, seal.adopted), (1, Round(0), 1), "{seal:?}");
+            assert_eq!(
+                (seal.index, seal.round, seal.adopted),
+                (SealIndex(1), Round(0), SealIndex(1)),
+                "{seal:?}"
+            );
             assert!(seal.delay_ms.is_some_and(|ms| ms <= SLOT_MS / 2), "{seal:?}");
         }
         world.run_until(3 * 6 * SLOT_MS);
         for node in &world.nodes {
             let seal = node.status(world.now()).seal;
-            assert_eq!((seal.index, seal.adopted), (3, 3), "{seal:?}");
+            assert_eq!((seal.index, seal.adopted), (SealIndex(3), SealIndex(3)), "{seal:?}");
         }
     }
 }
@@ -30,10 +35,10 @@ fn round_among_friends_is_sealed_when_its_seal_slot_has_ended() {
     };
 
     world.run_until(6 * SLOT_MS - 100);
-    assert_eq!(sealed(&world), [0, 0]);
+    assert_eq!(sealed(&world), [SealIndex(0); 2]);
 
     world.run_until(6 * SLOT_MS + SLOT_MS / 2);
-    assert_eq!(sealed(&world), [1, 1]);
+    assert_eq!(sealed(&world), [SealIndex(1); 2]);
 }
 
 #[test]
@@ -43,13 +48,13 @@ fn status_names_the_voters_that_sealing_waits_for() {
     world.down = Some(1);
     world.deliver(0, Input::Disconnected { peer: PeerId(1), fault: Blame::None });
     let seal = |world: &World| world.nodes[0].status(world.now()).seal;
-    assert_eq!((seal(&world).index, seal(&world).age_rounds), (1, Some(1)));
+    assert_eq!((seal(&world).index, seal(&world).age_rounds), (SealIndex(1), Some(1)));
     assert_eq!(seal(&world).open, None, "nothing is to be sealed");
 
     world.run_until(11 * SLOT_MS + 200);
     let open = seal(&world).open.expect("round 1 is over");
     let absent = world.network.address_of(&fixture::key(2).public()).to_string();
-    assert_eq!((open.index, open.view, open.late), (2, 0, false), "it has just begun");
+    assert_eq!((open.index, open.view, open.late), (SealIndex(2), 0, false), "it has just begun");
     assert_eq!((open.voted_percent, open.needed_percent), (50, 67));
     assert_eq!((open.missing, open.missing_count), (vec![absent], 1));
     world.run_until(12 * SLOT_MS + 200);
@@ -93,16 +98,16 @@ fn view_without_its_proposer_fails_and_the_next_one_is_reported() {
     network.founders[0].weight = 3;
     let mut world = World::of(Rc::new(network), 2);
     world.run_until(6 * SLOT_MS);
-    assert_eq!(world.nodes[0].status(world.now()).seal.index, 1);
+    assert_eq!(world.nodes[0].status(world.now()).seal.index, SealIndex(1));
     assert_eq!(world.entered, [], "each proposer was there");
 
     world.down = Some(1);
     world.deliver(0, Input::Disconnected { peer: PeerId(1), fault: Blame::None });
     world.run_until(12 * 6 * SLOT_MS);
     let seal = world.nodes[0].status(world.now()).seal;
-    assert!(seal.index >= 10 && seal.age_rounds <= Some(2), "it seals alone: {seal:?}");
+    assert!(seal.index >= SealIndex(10) && seal.age_rounds <= Some(2), "it seals alone: {seal:?}");
     let entered = &world.entered;
-    assert!(entered.iter().any(|(index, view)| *index > 1 && *view == 1), "{entered:?}");
+    assert!(entered.iter().any(|(index, view)| *index > SealIndex(1) && *view == 1), "{entered:?}");
     assert!(entered.iter().all(|(_, view)| *view > 0), "the first is no news: {entered:?}");
     // The views are reported in order, and none twice.
     assert!(entered.is_sorted_by(|a, b| a < b), "{entered:?}");

@@ -6,7 +6,7 @@ mod reader;
 use crate::contract::event::{Input, PeerId, Request, RequestId};
 use crate::fixture;
 use crate::types::checkpoint::Checkpoint;
-use crate::types::clock::{Height, Slot};
+use crate::types::clock::{Height, SealIndex, Slot};
 use crate::types::message::inquiry::{InquiryMessage, Question};
 use crate::types::message::reading::ReadingMessage;
 use crate::types::message::restart::RestartMessage;
@@ -194,7 +194,7 @@ fn board_that_was_off_gets_a_restart_before_the_seals_during_a_flood() {
     let board = reader.connect(false);
     reader.sent.insert(board, Vec::new());
     reader.receive(board, &restart_frame(RestartMessage::Want(restart.checkpoint.id())));
-    reader.receive(board, &PeerMessage::WantSeals { request: 1, after: 0 }.to_frame());
+    reader.receive(board, &PeerMessage::WantSeals { request: 1, after: SealIndex(0) }.to_frame());
     reader.receive(board, &subscribe());
     reader.wait(250);
     assert_eq!(reader.sent[&board], [RESTART, SEALS, READING]);
@@ -215,6 +215,6 @@ fn flooded_board_takes_a_restart_and_the_next_seal_from_a_stranger() {
         let (_, request) = board.seal_request.expect("the tip shows a newer seal");
         board.receive(peer, &PeerMessage::Seals { request, seals: vec![seal] }.to_frame());
         board.wait(wait_ms);
-        assert_eq!(board.node.replica.blocks.certificates().last().index, 2);
+        assert_eq!(board.node.replica.blocks.certificates().last().index, SealIndex(2));
     }
 }

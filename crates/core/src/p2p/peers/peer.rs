@@ -7,7 +7,7 @@ use crate::contract::event::PeerId;
 use crate::contract::status::PeerStatus;
 use crate::rules::names::Names;
 use crate::types::address::Address;
-use crate::types::clock::{Height, Monotonic, Now, Timestamp};
+use crate::types::clock::{Height, Monotonic, Now, SealIndex, Timestamp};
 use crate::types::endpoint::Endpoint;
 use crate::types::hash::{BlockHash, Hash};
 use crate::types::key::PublicKey;
@@ -81,9 +81,9 @@ pub struct Peer {
     pub shows_invalid_quorums: bool,
     /// The last seal for which the peer has asked us for votes. That shows that not all voters
     /// reach it directly.
-    pub(crate) asked_for_votes_on_seal: Option<u64>,
+    pub(crate) asked_for_votes_on_seal: Option<SealIndex>,
     /// The last seal for which the peer has sent us a vote of its own. The vote is not verified.
-    pub(crate) voted_on_seal: Option<u64>,
+    pub(crate) voted_on_seal: Option<SealIndex>,
     /// The reason that the peer gave for closing the connection.
     pub bye: Option<ByeReason>,
     activity: Activity,

@@ -13,7 +13,7 @@ use crate::rules::sealed::Anchor;
 use crate::rules::state::ChainState;
 use crate::types::block::messages_root;
 use crate::types::checkpoint::{Checkpoint, Voter, voters_digest};
-use crate::types::clock::{Round, Slot};
+use crate::types::clock::{Round, SealIndex, Slot};
 use crate::types::decision::Decision;
 use crate::types::header::Header;
 use crate::types::key::{SecretKey, Verifier};
@@ -133,7 +133,7 @@ fn proof_with(founders: u16) -> (Rc<Network>, Proof) {
     let header = header.sign(&keys[0], &network, &verifier);
     let point = header.point();
     let checkpoint = Checkpoint {
-        index: 1,
+        index: SealIndex(1),
         round: Round(1),
         height: point.height,
         block: point.hash,
@@ -144,7 +144,7 @@ fn proof_with(founders: u16) -> (Rc<Network>, Proof) {
     let votes: Vec<_> = votes
         .map(|(at, voter)| {
             let key = keys.iter().find(|key| key.public() == voter.public_key).expect("a founder");
-            let (place, value) = ((1, 0, Step::Commit), Some(checkpoint.id()));
+            let (place, value) = ((SealIndex(1), 0, Step::Commit), Some(checkpoint.id()));
             (at, Vote::sign(place, value, key, &network, &verifier).signature)
         })
         .collect();
@@ -158,8 +158,8 @@ fn proof_with(founders: u16) -> (Rc<Network>, Proof) {
     db.put(Table::Headers, tables::point_key(&point), &stored);
     db.put(Table::Bodies, tables::point_key(&point), &vec![tx.clone()]);
     let seal = Seal { certificate, registry: None, voters: None };
-    let stored = StoredSeal { seal, registry_at: 0, voters_at: 0 };
-    db.put(Table::Seals, tables::index_key(1), &stored);
+    let stored = StoredSeal { seal, registry_at: SealIndex(0), voters_at: SealIndex(0) };
+    db.put(Table::Seals, tables::index_key(SealIndex(1)), &stored);
     let proof = prove(&db, &network, &checkpoint, (point.height, &tx.id())).expect("all is there");
     assert!(proof.check(&network, &verifier).is_ok());
     (network, proof)
@@ -181,10 +181,16 @@ fn voter_who_is_listed_twice_counts_once() {
     let voters = vec![Voter { public_key: key.public(), weight: 1 }; 2];
     let seal = proof.seals.pop().expect("there is one").certificate.checkpoint;
     let checkpoint = Checkpoint { signers: voters_digest(&voters), ..seal };
-    let vote = Vote::sign((1, 0, Step::Commit), Some(checkpoint.id()), &key, &network, &verifier);
+    let vote = Vote::sign(
+        (SealIndex(1), 0, Step::Commit),
+        Some(checkpoint.id()),
+        &key,
+        &network,
+        &verifier,
+    );
     let certificate = Quorum::new(checkpoint, 0, &[(0, vote.signature), (1, vote.signature)]);
     proof.seals.push(SignedSeal { certificate, voters });
-    assert_eq!(proof.check(&network, &verifier), Err(ProofError::Unconnected(1)));
+    assert_eq!(proof.check(&network, &verifier), Err(ProofError::Unconnected(SealIndex(1))));
 }
 
 #[test]

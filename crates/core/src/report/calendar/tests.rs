@@ -6,6 +6,7 @@ use crate::fixture;
 use crate::report::facts::Facts;
 use crate::report::health::Health::{Degraded, Healthy, Starting};
 use crate::report::judge::judge;
+use crate::types::clock::SealIndex;
 
 const MINUTE: u64 = 60_000;
 const HOUR: u64 = 60 * MINUTE;
@@ -33,7 +34,7 @@ fn voter(started_at: u64, now: u64) -> Facts {
     status.tip.round = status.round;
     match status.round {
         Some(round) => {
-            status.seal.index = round.0;
+            status.seal.index = SealIndex(round.0);
             status.seal.round = round.previous();
             status.seal.age_rounds = Some(round.0.min(1));
         }
@@ -47,7 +48,7 @@ fn voter(started_at: u64, now: u64) -> Facts {
 
 fn without_seals(mut facts: Facts) -> Facts {
     let seal = &mut facts.status.seal;
-    seal.index = 0;
+    seal.index = SealIndex(0);
     seal.round = Round(0);
     seal.age_rounds = facts.status.round.map(|it| it.0);
     facts
@@ -84,7 +85,7 @@ fn clock_before_the_launch_is_not_believed_without_a_time_server_or_after_a_seal
     assert_verdict(&unset, Starting, "clock", "set the clock");
 
     let mut sealed = voter(0, HOUR);
-    sealed.status.seal.index = 7;
+    sealed.status.seal.index = SealIndex(7);
     assert_verdict(&sealed, Starting, "clock", "set the clock");
 
     let mut behind = voter(0, HOUR);

@@ -6,7 +6,7 @@ use super::{AnswerSource, HolderInputs};
 use crate::contract::status::LedgerState;
 use crate::report::ages::{SEAL_OVERDUE_ROUNDS, seal_age};
 use crate::types::address::Address;
-use crate::types::clock::{Round, Slot, Timestamp, words};
+use crate::types::clock::{Round, SealIndex, Slot, Timestamp, words};
 
 /// The margin is thin when less than this part of the voters' weight may still fail.
 const THIN_MARGIN_PERCENT: u64 = 10;
@@ -228,7 +228,7 @@ impl HolderInputs<'_> {
             let message = "No seals are arriving, so no shares are credited for now.";
             return margin(QuorumState::Stalled, message);
         }
-        if status.seal.adopted == 0 {
+        if status.seal.adopted == SealIndex::GENESIS {
             return margin(QuorumState::Unknown, "No round is sealed yet.");
         }
 

@@ -12,7 +12,7 @@ use super::{AnswerSource, HolderInputs, NETWORK_IS_FULL};
 use crate::contract::status::{SignProtection, Standing};
 use crate::report::held_back::is_held_back;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered};
-use crate::types::clock::{Round, Timestamp, words};
+use crate::types::clock::{Round, SealIndex, Timestamp, words};
 use crate::types::message::inquiry::{EndCause, Ending, Facts, RefusedRow};
 use crate::types::pow::{RegistryRequestKind, coins};
 use crate::types::text::plain;
@@ -133,7 +133,7 @@ impl HolderInputs<'_> {
         };
 
         let is_by_seal = answer.source == AnswerSource::Seal;
-        if is_by_seal && self.is_seal_overdue() && self.status.seal.index > 0 {
+        if is_by_seal && self.is_seal_overdue() && self.status.seal.index > SealIndex::GENESIS {
             let sealed_at = self.network.clock.end_of_forging(self.state.round);
             let age = words(self.status.time.since(sealed_at));
             answer.message += &format!(" This rests on a seal that is {age} old.");
@@ -549,7 +549,11 @@ impl HolderInputs<'_> {
 
     /// The state before the first seal has round 0 as well, but that round is still open.
     fn next_round_to_seal(&self) -> Round {
-        if self.status.seal.index == 0 { Round(0) } else { self.state.round.next() }
+        if self.status.seal.index == SealIndex::GENESIS {
+            Round(0)
+        } else {
+            self.state.round.next()
+        }
     }
 
     fn is_voter(&self) -> bool {

@@ -8,7 +8,7 @@ use crate::report::facts::Facts as NodeFacts;
 use crate::report::health::Reason;
 use crate::report::judge::judge;
 use crate::rules::sealed::genesis_state;
-use crate::types::clock::{Round, Slot, Timestamp};
+use crate::types::clock::{Round, SealIndex, Slot, Timestamp};
 use crate::types::message::inquiry::{LedgerReport, Question};
 
 const BOARD: Address = Address([255; 25]);
@@ -114,7 +114,7 @@ fn holder_who_registers_before_the_launch_earns_two_rounds_after_the_first_seal(
     let clock = Network::main().clock;
     let mut status = fixture::status();
     status.time = clock.start_of(Round(0), Slot(0));
-    status.seal.index = 0;
+    status.seal.index = SealIndex(0);
 
     let answer = answers_in(&status, 4, Some(11), None).registration;
 

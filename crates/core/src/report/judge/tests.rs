@@ -11,7 +11,7 @@ use crate::report::health::Health::{self, Degraded, Halted, Healthy, Starting, S
 use crate::report::health::{Reason, Verdict};
 use crate::report::signing::why_unsigned;
 use crate::report::status::STARTUP_GRACE_MS;
-use crate::types::clock::{Round, Slot, Timestamp};
+use crate::types::clock::{Round, SealIndex, Slot, Timestamp};
 use crate::types::evidence::OffenceKind;
 use crate::types::name::Name;
 use crate::types::seal::Step;
@@ -31,7 +31,7 @@ fn healthy_status() -> Status {
     (status.masternode, status.uptime_ms) = (true, 3_600_000);
     status.round = Some(Round(30));
     status.tip.round = Some(Round(30));
-    (status.seal.index, status.seal.age_rounds) = (29, Some(1));
+    (status.seal.index, status.seal.age_rounds) = (SealIndex(29), Some(1));
     let peers = &mut status.peers;
     (peers.dialled, peers.accepted, peers.masternodes) = (2, 1, 3);
     (peers.to_dial, peers.dial_list, peers.sharing_tip, peers.needed) = (3, 3, 3, 1);
@@ -40,7 +40,7 @@ fn healthy_status() -> Status {
 
 fn open_seal(voted_percent: u8, late: bool) -> Option<OpenSeal> {
     Some(OpenSeal {
-        index: 30,
+        index: SealIndex(30),
         view: 1,
         step: Step::Prepare,
         open_ms: 1,
@@ -185,7 +185,7 @@ const CASES: &[(&str, Change, Health, &[&str])] = &[
     (
         "the network begins, long after its origin",
         |it| {
-            (it.seal.index, it.seal.age_rounds, it.tip.round) = (0, Some(30), None);
+            (it.seal.index, it.seal.age_rounds, it.tip.round) = (SealIndex(0), Some(30), None);
             it.uptime_ms = 3 * ROUND_MS - 1;
         },
         Starting,
@@ -193,7 +193,7 @@ const CASES: &[(&str, Change, Health, &[&str])] = &[
     ),
     (
         "the network does not begin",
-        |it| (it.seal.index, it.seal.age_rounds, it.tip.round) = (0, Some(30), None),
+        |it| (it.seal.index, it.seal.age_rounds, it.tip.round) = (SealIndex(0), Some(30), None),
         Degraded,
         &["no_blocks"],
     ),
@@ -303,7 +303,7 @@ const CASES: &[(&str, Change, Health, &[&str])] = &[
         |it| {
             disconnect_all(it);
             let (code, message) = ("rival_seal".to_owned(), "two certificates".to_owned());
-            it.halt = Some(HaltStatus { code, message, at: Timestamp(1), index: 9 });
+            it.halt = Some(HaltStatus { code, message, at: Timestamp(1), index: SealIndex(9) });
         },
         Halted,
         &["halted", "no_peers"],
@@ -447,7 +447,7 @@ fn seal_of_a_network_with_a_pace_may_come_in_the_first_slot_of_the_next_round() 
 fn offences_and_bans_alert_friends_and_leave_the_node_healthy() {
     let mut status = healthy_status();
     status.peers.banned = 1;
-    let kind = OffenceKind::Votes { index: 3 };
+    let kind = OffenceKind::Votes { index: SealIndex(3) };
     status.evidence.push(EvidenceStatus {
         kind,
         offender: "tA".to_owned(),

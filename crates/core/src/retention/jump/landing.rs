@@ -7,7 +7,7 @@ use crate::retention::base::PendingSyncBase;
 use crate::retention::old_blocks;
 use crate::rules::proof::SignedSeal;
 use crate::rules::sealed::{Anchor, SealedState};
-use crate::types::clock::Height;
+use crate::types::clock::{Height, SealIndex};
 use crate::types::point::Point;
 use crate::types::seal::Quorum;
 use crate::types::tx::Tx;
@@ -39,7 +39,7 @@ impl VerifiedJump {
     }
 
     /// Whether the jump leads beyond the seal `index`. The node may have caught up meanwhile.
-    pub(crate) fn lands_above_seal(&self, index: u64) -> bool {
+    pub(crate) fn lands_above_seal(&self, index: SealIndex) -> bool {
         self.base.seal().index > index
     }
 

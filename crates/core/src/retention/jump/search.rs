@@ -4,6 +4,7 @@ use crate::contract::event_context::{EventContext, SignatureConsumer};
 use crate::finality::links::{LINKS_PER_PROOF_MAX, SealBisection};
 use crate::rules::proof::{SignedSeal, Trusted};
 use crate::types::checkpoint::Checkpoint;
+use crate::types::clock::SealIndex;
 use crate::types::key::Verifier;
 use crate::types::network::Network;
 use crate::types::seal::Step;
@@ -29,7 +30,7 @@ pub(crate) struct SealChainSearch {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SearchStep {
     /// The peer must be asked for its first link from this seal index on.
-    Link(u64),
+    Link(SealIndex),
     /// The signature budget is spent, so the search continues in the next event.
     Yield,
     Done,
@@ -118,7 +119,7 @@ impl SealChainSearch {
             }
             let Some(goal) = &self.target_seal else {
                 return Ok(SearchStep::Link(
-                    self.required_checkpoint.map_or(u64::MAX, |listed| listed.index),
+                    self.required_checkpoint.map_or(SealIndex::MAX, |listed| listed.index),
                 ));
             };
             if !self.trusted.leads_to(goal) {

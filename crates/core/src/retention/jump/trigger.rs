@@ -6,7 +6,7 @@
 use crate::blocks::chain::Chain;
 use crate::contract::pruned;
 use crate::p2p::peers::{Peer, Peers};
-use crate::types::clock::Monotonic;
+use crate::types::clock::{Monotonic, SealIndex};
 
 /// A node that is more than this many seals behind jumps, unless it is an archive node.
 const SEALS_BEHIND_BEFORE_JUMP: u64 = 1_000;
@@ -27,14 +27,14 @@ pub(crate) enum JumpCause {
 pub(crate) struct JumpTrigger {
     far_behind_since: Option<Monotonic>,
     /// Since when a peer has pruned blocks that we lack, and the index of our adopted seal then.
-    needed_blocks_pruned_since: Option<(Monotonic, u64)>,
+    needed_blocks_pruned_since: Option<(Monotonic, SealIndex)>,
     /// `Peers::changes`, the index of our seal and `avoids_jumps` when there was last no reason to jump.
-    idle_with: Option<(u64, u64, bool)>,
+    idle_with: Option<(u64, SealIndex, bool)>,
 }
 
 impl JumpCause {
     /// The lowest seal index that is worth a jump from the seal `adopted`.
-    pub(crate) fn min_target_seal_index(self, adopted: u64) -> u64 {
+    pub(crate) fn min_target_seal_index(self, adopted: SealIndex) -> SealIndex {
         match self {
             JumpCause::FarBehind => adopted + SEALS_BEHIND_BEFORE_JUMP + 1,
             JumpCause::Pruned => adopted + 1,
@@ -42,7 +42,7 @@ impl JumpCause {
     }
 
     /// Whether a peer's tip is far enough beyond the seal `adopted`.
-    fn is_worth_a_jump_to(self, peer: &Peer, adopted: u64) -> bool {
+    fn is_worth_a_jump_to(self, peer: &Peer, adopted: SealIndex) -> bool {
         peer.tip.is_some_and(|tip| tip.seal.index >= self.min_target_seal_index(adopted))
     }
 }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::reading::REGISTRY_PART_ENTRIES;
 use crate::types::address::Address;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered};
-use crate::types::clock::Round;
+use crate::types::clock::{Round, SealIndex};
 use crate::types::hash::Hash;
 use crate::types::key::{PublicKey, Signature};
 use crate::types::message::{IDS_MAX, VOTES_MAX};
@@ -54,7 +54,7 @@ pub struct Positions(Vec<u16>);
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PackedVotes {
     pub voters: VotersTag,
-    pub index: u64,
+    pub index: SealIndex,
     pub groups: Vec<EqualVotes>,
 }
 

@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::types::checkpoint::{Checkpoint, Registered, Voter};
-use crate::types::clock::Height;
+use crate::types::clock::{Height, SealIndex};
 use crate::types::hash::Hash;
 use crate::types::header::SignedHeader;
 use crate::types::point::SealRef;
@@ -21,7 +21,7 @@ pub(crate) const OLD_BLOCKS_PER_ANSWER_MAX: usize = 256;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PastQuestion {
     /// Asks for the peer's first seal with voters from this index on, at most its newest adopted.
-    Link { from: u64 },
+    Link { from: SealIndex },
     /// Asks for the data that is needed to start at the peer's newest adopted seal.
     Base,
     /// Blocks from `from` to `until`: all, or those with records. Their paths lead to the root over

@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::types::clock::Height;
+use crate::types::clock::{Height, SealIndex};
 
 /// The bytes of a snapshot in one answer. It must fit into a frame of the usual limit.
 pub const PART_BYTES: usize = 60 * 1024;
@@ -17,7 +17,7 @@ pub enum SpaceMessage {
     },
     Index {
         request: u32,
-        index: u64,
+        index: SealIndex,
     },
     WantPart {
         request: u32,

@@ -16,7 +16,7 @@ use super::bounds::{BoundsResult, check_parameters, out_of_bounds_error};
 use super::{Parameters, Round};
 use crate::types::address::Address;
 use crate::types::checkpoint::{Checkpoint, REGISTRY_MAX, Voter, voters_digest};
-use crate::types::clock::Height;
+use crate::types::clock::{Height, SealIndex};
 use crate::types::hash::{BlockHash, Hash};
 
 /// The most checkpoints in one file. That is one each quarter for a century.
@@ -37,7 +37,7 @@ pub struct Listed {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Entry {
-    index: u64,
+    index: SealIndex,
     round: Round,
     height: Height,
     block: BlockHash,
@@ -111,14 +111,15 @@ pub(crate) fn check_entry(
     first: Round,
     prefix: u8,
 ) -> BoundsResult {
-    if entry.index == 0 || before.is_some_and(|before| before.index >= entry.index) {
+    if entry.index == SealIndex::GENESIS || before.is_some_and(|before| before.index >= entry.index)
+    {
         return out_of_bounds_error("checkpoint.index", "from 1, ascending");
     }
     if entry.round < first || before.is_some_and(|before| before.round >= entry.round) {
         return out_of_bounds_error("checkpoint.round", "from first_round, ascending");
     }
     // A block has at most two seals, a quick one and that of its round.
-    let is_low = entry.height.0 < entry.index.div_ceil(2);
+    let is_low = entry.height.0 < entry.index.0.div_ceil(2);
     if is_low || before.is_some_and(|before| before.height >= entry.height) {
         return out_of_bounds_error("checkpoint.height", "from half the index up, ascending");
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
+use crate::types::clock::SealIndex;
 use crate::types::rng::Rng;
 
 #[test]
@@ -36,18 +37,19 @@ fn earlier_vote_is_refused_whatever_blocks_were_signed() {
     };
     let block = BlockRecord { round: Round(9), slot: Slot(0), hash: BlockHash(Hash([1; 32])) };
     let state = SignState { block: Some(block), ..SignState::default() };
-    let state = state.admit(record(5, 2, Step::Prepare, 1)).expect("no vote was cast before");
+    let state =
+        state.admit(record(SealIndex(5), 2, Step::Prepare, 1)).expect("no vote was cast before");
     assert_eq!(state.block, Some(block));
     for (asked, admitted) in [
-        (record(5, 2, Step::Prepare, 1), true),
-        (record(5, 2, Step::Prepare, 2), false),
-        (record(5, 2, Step::Prepare, 0), false),
-        (record(5, 2, Step::Propose, 1), false),
-        (record(5, 1, Step::Commit, 1), false),
-        (record(4, 9, Step::Commit, 1), false),
-        (record(5, 2, Step::Commit, 0), true),
-        (record(5, 3, Step::Propose, 2), true),
-        (record(6, 0, Step::Propose, 2), true),
+        (record(SealIndex(5), 2, Step::Prepare, 1), true),
+        (record(SealIndex(5), 2, Step::Prepare, 2), false),
+        (record(SealIndex(5), 2, Step::Prepare, 0), false),
+        (record(SealIndex(5), 2, Step::Propose, 1), false),
+        (record(SealIndex(5), 1, Step::Commit, 1), false),
+        (record(SealIndex(4), 9, Step::Commit, 1), false),
+        (record(SealIndex(5), 2, Step::Commit, 0), true),
+        (record(SealIndex(5), 3, Step::Propose, 2), true),
+        (record(SealIndex(6), 0, Step::Propose, 2), true),
     ] {
         assert_eq!(state.admit(asked).is_ok(), admitted, "{asked:?}");
     }
@@ -56,7 +58,7 @@ fn earlier_vote_is_refused_whatever_blocks_were_signed() {
 fn vote(view: u32, step: Step, byte: u8, lock: Option<u32>) -> VoteRecord {
     let value = (byte != 0).then_some(Hash([byte; 32]));
     let lock = lock.map(|view| Lock { view, value: Hash([byte; 32]) });
-    VoteRecord { index: 5, view, step, value, lock }
+    VoteRecord { index: SealIndex(5), view, step, value, lock }
 }
 
 fn voted(vote: VoteRecord) -> SignState {
@@ -91,7 +93,7 @@ fn votes_shown_by_peers_never_lower_the_sign_state() {
     assert_eq!(locked, Some(Lock { view: 2, value: Hash([2; 32]) }));
     let later = merged(vote(4, Step::Commit, 0, None)).expect("a vote");
     assert_eq!((later.view, later.lock), (4, held.vote.and_then(|vote| vote.lock)));
-    let next = VoteRecord { index: 6, ..vote(0, Step::Prepare, 3, None) };
+    let next = VoteRecord { index: SealIndex(6), ..vote(0, Step::Prepare, 3, None) };
     assert_eq!(merged(next), Some(next), "an instance knows no lock of the one before");
     let corrected = SignState { protection: ProtectionState::Waiting, ..SignState::default() };
     let state = held.admit(SignRecord::Correction(corrected)).expect("it signs nothing");

@@ -12,7 +12,7 @@ use crate::fixture::{self, Disk};
 use crate::rules::quorum::Electorate;
 use crate::types::block::genesis;
 use crate::types::checkpoint::{Checkpoint, Voter};
-use crate::types::clock::{Height, Round, Slot, Timestamp};
+use crate::types::clock::{Height, Round, SealIndex, Slot, Timestamp};
 use crate::types::codec;
 use crate::types::hash::{BlockHash, Hash};
 use crate::types::header::{Header, SignedHeader};
@@ -129,7 +129,7 @@ impl Fixture {
     }
 
     fn header(&self, key: &SecretKey, at: (u64, u32), byte: u8) -> SignedHeader {
-        let seal = SealRef { index: 0, checkpoint: Hash::default() };
+        let seal = SealRef { index: SealIndex(0), checkpoint: Hash::default() };
         let header = Header {
             height: Height(1),
             round: Round(at.0),
@@ -155,7 +155,13 @@ impl Fixture {
 
     fn vote(&self, view: u32, step: Step, byte: u8) -> Vote {
         let value = (byte != 0).then_some(Hash([byte; 32]));
-        Vote::sign((5, view, step), value, &fixture::key(OWN), &self.network, &self.verifier)
+        Vote::sign(
+            (SealIndex(5), view, step),
+            value,
+            &fixture::key(OWN),
+            &self.network,
+            &self.verifier,
+        )
     }
 
     fn heartbeat_of(&self, round: u64) -> PeerMessage {
@@ -186,7 +192,7 @@ fn protection(protection: ProtectionState) -> SignState {
 
 fn with_vote(view: u32, step: Step, byte: u8) -> SignState {
     let value = (byte != 0).then_some(Hash([byte; 32]));
-    let vote = Some(VoteRecord { index: 5, view, step, value, lock: None });
+    let vote = Some(VoteRecord { index: SealIndex(5), view, step, value, lock: None });
     SignState { vote, ..SignState::default() }
 }
 
@@ -361,10 +367,13 @@ fn own_vote_is_found_in_a_certificate() {
     let keys = [fixture::key(3), fixture::key(OWN), fixture::key(4)];
     let voters = keys.each_ref().map(|key| Voter { public_key: key.public(), weight: 1 });
     let electorate = Electorate::new(&voters);
-    let checkpoint =
-        Checkpoint { round: Round(START), height: Height(1), ..fixture::checkpoint(5, 1) };
+    let checkpoint = Checkpoint {
+        round: Round(START),
+        height: Height(1),
+        ..fixture::checkpoint(SealIndex(5), 1)
+    };
     let sign = |at: u16| {
-        let (key, position) = (&keys[usize::from(at)], (5, 2, Step::Commit));
+        let (key, position) = (&keys[usize::from(at)], (SealIndex(5), 2, Step::Commit));
         (
             at,
             Vote::sign(position, Some(checkpoint.id()), key, &test.network, &test.verifier)
@@ -386,7 +395,7 @@ fn own_vote_is_found_in_a_certificate() {
     );
     look(&mut test, &with, Step::Commit);
     assert_eq!(test.signed.protection, ProtectionState::Unproven(UnprovenReason::Older));
-    assert_eq!(test.signed.vote.map(|vote| (vote.index, vote.view)), Some((5, 2)));
+    assert_eq!(test.signed.vote.map(|vote| (vote.index, vote.view)), Some((SealIndex(5), 2)));
 }
 
 #[test]

@@ -10,7 +10,7 @@ use crate::contract::event_context::EventContext;
 use crate::contract::note::{ClockDistrust, MissReason, Note};
 use crate::fixture::{self, ChainBuilder, Disk};
 use crate::p2p::peers::{Peers, Target};
-use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};
+use crate::types::clock::{Height, Monotonic, Now, Round, SealIndex, Slot, Timestamp};
 use crate::types::evidence::Evidence;
 use crate::types::hash::{BlockHash, Hash};
 use crate::types::message::Tip;
@@ -300,7 +300,7 @@ fn share_tip(test: &mut Fixture, sharing: u8) {
 
 fn behind(test: &mut Fixture) {
     let mut seal = test.chain.sealed().checkpoint;
-    (seal.index, seal.height, seal.block) = (1, Height(1), BlockHash(Hash([1; 32])));
+    (seal.index, seal.height, seal.block) = (SealIndex(1), Height(1), BlockHash(Hash([1; 32])));
     test.chain.certified(&seal, &test.disk);
 }
 

@@ -9,6 +9,7 @@ use std::io;
 use std::path::Path;
 
 use hypernode_core::contract::tables::{StoredSeal, Table, parse};
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::hex;
 
@@ -54,7 +55,7 @@ pub struct Inspection {
     /// The height of the best chain, or 0 without blocks.
     pub height: u64,
     /// The index and the height of the newest seal.
-    pub sealed: Option<(u64, u64)>,
+    pub sealed: Option<(SealIndex, u64)>,
     pub flaws: Flaws,
 }
 

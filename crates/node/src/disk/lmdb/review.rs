@@ -21,7 +21,7 @@ use hypernode_core::rules::figures::Figures;
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::block::{genesis_of, messages_root};
 use hypernode_core::types::checkpoint::{registry_digest, voters_digest};
-use hypernode_core::types::clock::Height;
+use hypernode_core::types::clock::{Height, SealIndex};
 use hypernode_core::types::evidence::Evidence;
 use hypernode_core::types::hash::{BlockHash, Hash, TxId};
 use hypernode_core::types::hex;
@@ -47,10 +47,10 @@ pub(super) struct RecordChecker {
     seals: Vec<SealSummary>,
     /// Up to where the database is pruned. It is read after the seals and before the blocks.
     pruning_floor: Floor,
-    last_seal_with_registry: u64,
-    last_seal_with_voters: u64,
+    last_seal_with_registry: SealIndex,
+    last_seal_with_voters: SealIndex,
     /// The newest seal whose state is held: its block is on the best chain.
-    last_seal_with_state: u64,
+    last_seal_with_state: SealIndex,
     /// How many of `seals` were compared with the chain. Invariant: at most `seals.len()`.
     seals_compared: usize,
 }
@@ -65,7 +65,7 @@ struct HeaderLinks {
 /// The fields of a seal that are compared with blocks and states.
 #[derive(Debug)]
 struct SealSummary {
-    index: u64,
+    index: SealIndex,
     height: u64,
     block: BlockHash,
     state_hash: Hash,
@@ -123,7 +123,7 @@ impl RecordChecker {
     pub(super) fn finish(&mut self, flaws: &mut Flaws) {
         self.finish_height(flaws);
         let tip = self.tip.map_or(0, |tip| tip.height.0);
-        let mut expected = 1;
+        let mut expected = SealIndex(1);
         for &SealSummary { index, height, .. } in &self.seals {
             let next_required = self.pruning_floor.seal.max(expected);
             if index > next_required {
@@ -230,7 +230,7 @@ impl RecordChecker {
         check_key(index_key(checkpoint.index), key)?;
 
         let index = checkpoint.index;
-        if index != self.seals.last().map_or(1, |last| last.index + 1) {
+        if index != self.seals.last().map_or(SealIndex(1), |last| last.index + 1) {
             // Seals before this one are missing, so we have to believe what it says about them.
             // `finish` checks whether they were pruned.
             self.last_seal_with_registry = stored.registry_at;
@@ -275,7 +275,7 @@ impl RecordChecker {
     fn check_state(&mut self, key: &[u8], value: &[u8]) -> CheckResult {
         let state: SealedState = decode(value)?;
         let index = key.try_into().map_err(|_| RecordError::MalformedKey("index"))?;
-        let index = u64::from_be_bytes(index);
+        let index = SealIndex::from_be_bytes(index);
         let Ok(at) = self.seals.binary_search_by_key(&index, |seal| seal.index) else {
             return Err(RecordError::StateWithoutSeal);
         };
@@ -353,7 +353,7 @@ impl RecordChecker {
     }
 }
 
-fn add_seal_flaw(flaws: &mut Flaws, index: u64, why: String) {
+fn add_seal_flaw(flaws: &mut Flaws, index: SealIndex, why: String) {
     flaws.add(Table::Seals.name(), Some(format!("index {index}")), why);
 }
 

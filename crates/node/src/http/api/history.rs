@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};
 
 use hypernode_core::report::health::Health;
-use hypernode_core::types::clock::{Monotonic, Timestamp};
+use hypernode_core::types::clock::{Monotonic, SealIndex, Timestamp};
 
 use super::ApiContext;
 use super::error::ApiError;
@@ -42,7 +42,7 @@ pub struct SealDelays {
     pub sum_ms: u64,
     /// How many delays were at most each bound of [`SEAL_DELAY_BUCKETS_MS`]. None exceeds `count`.
     pub within: [u64; SEAL_DELAY_BUCKETS_MS.len()],
-    last_seal_index: u64,
+    last_seal_index: SealIndex,
 }
 
 /// The cumulative counters at one moment. A sample is the difference between two such readings.

@@ -9,7 +9,7 @@ use hypernode_core::contract::tables;
 use hypernode_core::node::Node;
 use hypernode_core::search::scan::{scan_message_ids, tip_height};
 use hypernode_core::types::block::genesis;
-use hypernode_core::types::clock::Height;
+use hypernode_core::types::clock::{Height, SealIndex};
 use hypernode_core::types::hash::{Hash, TxId};
 use hypernode_core::types::hex;
 use hypernode_core::types::network::{Network, Source};
@@ -117,13 +117,14 @@ pub(super) fn find_block(engine: &Engine, text: &str) -> Result<Height, ApiError
 }
 
 /// The index of the seal that `text` names by its index or its id.
-pub(super) fn find_seal(engine: &Engine, text: &str) -> Result<u64, ApiError> {
-    engine.read(|db| {
-        SEALS.find(text, SealDocument::newest(db), &|index| match index {
-            0 => SealDocument::at(db, engine.names(), 0).map(|seal| seal.id),
-            _ => tables::seal(db, index).map(|seal| seal.checkpoint().id()),
+pub(super) fn find_seal(engine: &Engine, text: &str) -> Result<SealIndex, ApiError> {
+    let found = engine.read(|db| {
+        SEALS.find(text, SealDocument::newest(db).0, &|index| match index {
+            0 => SealDocument::at(db, engine.names(), SealIndex::GENESIS).map(|seal| seal.id),
+            _ => tables::seal(db, SealIndex(index)).map(|seal| seal.checkpoint().id()),
         })
-    })?
+    });
+    found?.map(SealIndex)
 }
 
 /// The id of the message that `text` names, and the height from which a search finds it. A short

@@ -2,6 +2,7 @@
 
 use hypernode_core::report::facts::Facts;
 use hypernode_core::report::health::{Health, Verdict};
+use hypernode_core::types::clock::SealIndex;
 use hypernode_rewards::plan::is_reader;
 
 use super::ApiError;
@@ -51,7 +52,8 @@ pub(super) fn describe(
         planned,
         expected,
         first_unpaid_round: announced.schedule.first_unpaid_round(),
-        sealed_round: (node.newest_seal().index > 0).then(|| node.sealed_state().round),
+        sealed_round: (node.newest_seal().index > SealIndex::GENESIS)
+            .then(|| node.sealed_state().round),
         is_behind: announced.lacks_records()
             || verdict.reasons.iter().any(|reason| reason.health == Health::Syncing),
     };

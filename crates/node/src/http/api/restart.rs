@@ -302,7 +302,7 @@ fn refusal_error(refusal: RestartRefusal, left_out: &[Address]) -> ApiError {
 #[cfg(test)]
 mod tests {
     use hypernode_core::types::checkpoint::{Checkpoint, REGISTRY_MAX};
-    use hypernode_core::types::clock::{Height, Round};
+    use hypernode_core::types::clock::{Height, Round, SealIndex};
     use hypernode_core::types::hash::{BlockHash, Hash, hash};
     use hypernode_core::types::key::{PublicKey, Signature};
 
@@ -316,7 +316,7 @@ mod tests {
         );
         let digest = Hash([1; 32]);
         let checkpoint = Checkpoint {
-            index: u64::MAX,
+            index: SealIndex::MAX,
             round: Round(u64::MAX),
             height: Height(u64::MAX),
             block: BlockHash(digest),

@@ -9,7 +9,7 @@ use hypernode_core::coin::registry::leavers::Departures;
 use hypernode_core::coin::registry::ledger::describe_excess_memory;
 use hypernode_core::contract::tables::DbView;
 use hypernode_core::report::health::Reason;
-use hypernode_core::types::clock::{Height, Monotonic};
+use hypernode_core::types::clock::{Height, Monotonic, SealIndex};
 use hypernode_core::types::point::SealRef;
 use hypernode_http::signal::Signal;
 use smol::lock::Mutex;
@@ -77,7 +77,7 @@ pub struct ApiState {
     tokens: Option<TokenFile>,
     login: Option<Login>,
     sealed_height: Cell<Height>,
-    last_round_seal_index: Cell<u64>,
+    last_round_seal_index: Cell<SealIndex>,
     seal_signal: Signal,
     pub(super) counts: OverviewCache,
     /// The newest event of the streams of health, and until when it holds.

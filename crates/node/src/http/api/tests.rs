@@ -9,7 +9,7 @@ use hypernode_core::finality::halt::{HaltReason, HaltRecord};
 use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::block::genesis;
 use hypernode_core::types::checkpoint::Checkpoint;
-use hypernode_core::types::clock::{Round, Timestamp};
+use hypernode_core::types::clock::{Round, SealIndex, Timestamp};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::{SecretKey, Verifier};
 use hypernode_core::types::network::Network;
@@ -233,7 +233,7 @@ fn health_is_answered_with_its_status_code_and_reasons() {
     let (height, block, state) = (point.height, point.hash, Hash([1; 32]));
     let (history, registry, signers, voters) = (state, state, state, state);
     let checkpoint = Checkpoint {
-        index: 1,
+        index: SealIndex(1),
         round: Round(9),
         height,
         block,

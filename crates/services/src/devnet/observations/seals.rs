@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use hypernode_core::contract::status::SealStatus;
-use hypernode_core::types::clock::{Clock, Height, Round, Timestamp};
+use hypernode_core::types::clock::{Clock, Height, Round, SealIndex, Timestamp};
 use hypernode_node::api_types::HeaderDocument;
 
 /// How many of the newest seals are remembered. They cover days even with the shortest rounds.
@@ -13,7 +13,7 @@ const SEALS_KEPT_MAX: usize = 100_000;
 /// A seal, and when the first node had its certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct SeenSeal {
-    pub index: u64,
+    pub index: SealIndex,
     pub round: Round,
     pub height: Height,
     /// The time from the end of the round's last forging slot until the fastest node had the seal.
@@ -24,7 +24,7 @@ pub(crate) struct SeenSeal {
 #[derive(Debug)]
 pub(crate) struct SealLog {
     clock: Clock,
-    seen: BTreeMap<u64, SeenSeal>,
+    seen: BTreeMap<SealIndex, SeenSeal>,
 }
 
 /// Statistics on the seals of a range of rounds.
@@ -47,7 +47,7 @@ impl SealLog {
 
     /// Records the seal that a node reported at `time`. Returns it if it is new.
     pub(crate) fn observe(&mut self, time: Timestamp, seal: &SealStatus) -> Option<SeenSeal> {
-        if seal.index == 0 {
+        if seal.index == SealIndex::GENESIS {
             return None;
         }
         let seen_ms = time.since(self.clock.end_of_forging(seal.round));
@@ -119,6 +119,7 @@ mod tests {
     const CLOCK: Clock = Clock { origin: Timestamp(0), slot_ms: 1_000, slots: 3, seal_slots: 1 };
 
     fn sealed(index: u64, round: u64, height: u64, delay_ms: Option<u64>) -> SealStatus {
+        let index = SealIndex(index);
         SealStatus {
             index,
             round: Round(round),

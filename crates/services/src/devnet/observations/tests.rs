@@ -8,7 +8,7 @@ use hypernode_core::contract::status::{Duties, Status, TipStatus};
 use hypernode_core::node::{Node, Setup};
 use hypernode_core::rules::plan::Plan;
 use hypernode_core::rules::sealed::Anchor;
-use hypernode_core::types::clock::{Height, Monotonic, Now};
+use hypernode_core::types::clock::{Height, Monotonic, Now, SealIndex};
 use hypernode_core::types::hash::{Hash, hash};
 use hypernode_core::types::key::{PublicKey, SecretKey, Verifier};
 use hypernode_core::types::name::Name;
@@ -86,7 +86,7 @@ impl World {
             round: Some(round),
             slot: Some(slot),
             juror: self.plan(at.0).juror(slot).map(|address| self.key_of(address)),
-            tip: TipStatus { point: tip, round: None, slot: None, weight: 0, seal: 0 },
+            tip: TipStatus { point: tip, round: None, slot: None, weight: 0, seal: SealIndex(0) },
             duties: Duties { next: None, forged: 0, missed: 0, recent },
             ..self.opened.clone()
         }
@@ -219,7 +219,7 @@ fn late_seal_names_nodes_and_members_that_joined_later() {
     let mut status = world.status(0, (1, 1), point(1, 0), Vec::new());
     let node = world.files.nodes[1].address.to_string();
     status.seal.open = Some(OpenSeal {
-        index: 1,
+        index: SealIndex(1),
         view: 1,
         step: Step::Prepare,
         open_ms: 1,

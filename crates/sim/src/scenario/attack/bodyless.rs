@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use hypernode_core::contract::event::{Output, PeerId};
 use hypernode_core::types::block::messages_root;
-use hypernode_core::types::clock::{Round, Slot};
+use hypernode_core::types::clock::{Round, SealIndex, Slot};
 use hypernode_core::types::hash::{BlockHash, TxId, hash};
 use hypernode_core::types::header::SignedHeader;
 use hypernode_core::types::key::SecretKey;
@@ -200,7 +200,7 @@ pub fn bodyless(seed: &str, kind: NetworkKind, bait: Bait) -> Bodyless {
     let index = runner::honest_seals(&world)
         .iter()
         .find(|seal| seal.closes(ATTACK_ROUND))
-        .map_or(0, |seal| seal.index);
+        .map_or(SealIndex::GENESIS, |seal| seal.index);
     let last = honest.iter().map(|host| notes.sealed.get(&(*host, index)).copied());
     let last = last.map(|at| at.unwrap_or(u64::MAX)).max().unwrap_or(u64::MAX);
     Bodyless {

@@ -8,7 +8,7 @@ use hypernode_core::contract::event::{Output, PeerId};
 use hypernode_core::contract::tables::{self, StoredSeal, Table};
 use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::types::checkpoint::Checkpoint;
-use hypernode_core::types::clock::{Height, Round};
+use hypernode_core::types::clock::{Height, Round, SealIndex};
 use hypernode_core::types::hash::{BlockHash, hash};
 use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::network::Listed;
@@ -32,7 +32,7 @@ const LISTED_CHECKPOINT_INDEX: u64 = 20;
 const ATTACKER: usize = 0;
 const NEWCOMER: usize = 1;
 /// The seal index that the attacker claims to have, so that every peer asks it for seals.
-const CLAIMED_SEAL_INDEX: u64 = 1_000;
+const CLAIMED_SEAL_INDEX: SealIndex = SealIndex(1_000);
 
 /// Whether a node without seals joins, and meets the attacker first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,7 +74,7 @@ struct FalseSealServer {
 }
 
 impl FalseSealServer {
-    fn seal_request(&self, context: &ScriptContext) -> Option<(PeerId, u32, u64)> {
+    fn seal_request(&self, context: &ScriptContext) -> Option<(PeerId, u32, SealIndex)> {
         let (peer, PeerMessage::WantSeals { request, after }) = context.received? else {
             return None;
         };
@@ -102,7 +102,7 @@ impl Script for FalseSealServer {
         if let Some((peer, request, after)) = self.seal_request(context) {
             // A peer with newer seals gets the old ones too, since the attacker has no others.
             let skipped =
-                usize::try_from(if after < FORGED_SEALS { after } else { 0 }).unwrap_or(0);
+                usize::try_from(if after.0 < FORGED_SEALS { after.0 } else { 0 }).unwrap_or(0);
             let seals = self.seals[skipped..].to_vec();
             let (all, newcomer) = self.answers_total_and_newcomer.get();
             let is_newcomer = context.view.net.remote_host(peer) == NEWCOMER;
@@ -127,7 +127,7 @@ fn false_seals(participants: &Participants, of: &[Checkpoint]) -> Vec<Seal> {
             Checkpoint { round: Round(index - 1), height, block, state, registry, ..old };
         let votes = (0..).zip(electorate.voters()).filter_map(|(at, voter)| {
             let key = &participants.keys[participants.host_of(&voter.public_key)?];
-            let step = (index, 0, Step::Commit);
+            let step = (SealIndex(index), 0, Step::Commit);
             let value = Some(checkpoint.id());
             let vote = Vote::sign(step, value, key, &participants.network, &participants.verifier);
             Some((at, vote.signature))
@@ -148,9 +148,10 @@ fn count_stored_seals(world: &World, host: usize, of: &[Seal]) -> u64 {
 }
 
 /// The index of the newest seal whose state is on a host's disk.
-fn stored_state_index(world: &World, host: usize) -> u64 {
+fn stored_state_index(world: &World, host: usize) -> SealIndex {
     let last = world.hosts[host].disk.rows(Table::States).last();
-    last.and_then(|(key, _)| key.as_slice().try_into().ok()).map_or(0, u64::from_be_bytes)
+    last.and_then(|(key, _)| key.as_slice().try_into().ok())
+        .map_or(SealIndex::GENESIS, SealIndex::from_be_bytes)
 }
 
 /// Cuts or heals the newcomer's paths to everybody but the attacker.
@@ -198,7 +199,7 @@ pub fn old_keys(seed: &str, kind: NetworkKind, newcomer: Newcomer) -> Past {
         world.run_until(world.round_start_time(ROUNDS_BEFORE_ATTACK + ISOLATED_ROUNDS));
         set_newcomer_isolated(&mut world, false);
     }
-    let seals_before = past.last().map_or(0, |seal| seal.index);
+    let seals_before = past.last().map_or(0, |seal| seal.index.0);
     runner::finish_and_check(&mut world, ROUNDS);
 
     let notes = notes.borrow();
@@ -212,7 +213,7 @@ pub fn old_keys(seed: &str, kind: NetworkKind, newcomer: Newcomer) -> Past {
         halted: above.clone().filter(|host| halted.contains(host)).count() as u64,
         deceived: above.map(|host| count_stored_seals(&world, host, &seals)).sum(),
         seals_before,
-        seals: world.common_seal_index(),
+        seals: world.common_seal_index().0,
         held: count_stored_seals(&world, NEWCOMER, &seals),
         newcomer_noticed: notes.conflicts.contains(&NEWCOMER),
         newcomer_halted: halted.contains(&NEWCOMER),

@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use hypernode_core::contract::event::{Output, PeerId};
 use hypernode_core::types::checkpoint::Checkpoint;
-use hypernode_core::types::clock::Round;
+use hypernode_core::types::clock::{Round, SealIndex};
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::message::PeerMessage;
@@ -50,7 +50,7 @@ pub struct PrivateBlocks {
 }
 
 /// A proposal of a private block: the seal index, the view and the checkpoint.
-type PrivateProposal = (u64, u32, Checkpoint);
+type PrivateProposal = (SealIndex, u32, Checkpoint);
 
 /// Keeps its early blocks to itself and proposes them.
 struct PrivateProposer {
@@ -125,7 +125,7 @@ impl PrivateProposer {
         vec![Output::Send { peers, message }]
     }
 
-    fn sign(&self, step: (u64, u32, Step), value: Hash, context: &ScriptContext) -> Vote {
+    fn sign(&self, step: (SealIndex, u32, Step), value: Hash, context: &ScriptContext) -> Vote {
         let Participants { network, verifier, .. } = context.view.participants;
         Vote::sign(step, Some(value), &self.key, network, verifier)
     }
@@ -198,7 +198,7 @@ pub fn private_block(seed: &str, kind: NetworkKind) -> PrivateBlocks {
 
     let notes = notes.borrow();
     let attempts = attempts.borrow();
-    let prepared = |index: &u64, view: &u32, value: Option<Hash>| {
+    let prepared = |index: &SealIndex, view: &u32, value: Option<Hash>| {
         Observations::count_honest(notes.prepares.get(&(*index, *view, value)), &world)
     };
     let chain = world.honest_tip().map(|tip| world.checks.oracle.chain(&tip.hash));

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use hypernode_core::contract::event::PeerId;
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::tables;
-use hypernode_core::types::clock::{Round, Slot};
+use hypernode_core::types::clock::{Round, SealIndex, Slot};
 use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::message::compact::CompactMessage;
 use hypernode_core::types::tx::{Statement, TxKey};
@@ -95,7 +95,8 @@ impl Script for Censor {
         if let PeerMessage::Tip(tip) = message {
             let network = &context.view.participants.network;
             let disk = context.view.disk;
-            let is_known = tip.seal.index == 0 || tables::seal(disk, tip.seal.index).is_some();
+            let is_known = tip.seal.index == SealIndex::GENESIS
+                || tables::seal(disk, tip.seal.index).is_some();
             return is_known && !network.clock.is_finished(tip.round, context.view.now.wall);
         }
         // A writer pushes its records unasked.

@@ -45,7 +45,7 @@ impl Script for Saboteur {
         for output in outputs {
             let Output::Send { peers, message } = output else { continue };
             let mut votes = message.votes().iter();
-            if votes.any(|vote| vote.voter == self.own_key && vote.index % 2 == 0) {
+            if votes.any(|vote| vote.voter == self.own_key && vote.index.0 % 2 == 0) {
                 let half = usize::from(matches!(**message, PeerMessage::Proposal(_)));
                 peers.retain(|peer| {
                     self.trick == Trick::Halves && context.view.net.remote_host(*peer) % 2 == half

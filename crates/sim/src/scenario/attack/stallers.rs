@@ -6,7 +6,7 @@
 use std::rc::Rc;
 
 use hypernode_core::contract::event::{Output, PeerId};
-use hypernode_core::types::clock::Height;
+use hypernode_core::types::clock::{Height, SealIndex};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::message::{ByeReason, PeerMessage};
 
@@ -242,7 +242,7 @@ pub fn stallers(
         honest_network::adopted_seal_index(world, LATE_HOST) < newest
     });
     let questions = [
-        PeerMessage::WantSeals { request: 0, after: 0 },
+        PeerMessage::WantSeals { request: 0, after: SealIndex(0) },
         PeerMessage::Find { request: 0, locator: Vec::new() },
         PeerMessage::WantBodies { request: 0, points: Vec::new() },
     ];

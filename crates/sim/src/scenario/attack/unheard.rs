@@ -98,7 +98,7 @@ pub fn unheard(
         world.run_until(world.round_start_time(round + 1) - 1_000);
     }
     let leaked = count_leaked(&world, nodes - victims);
-    let sealed = adopted_seal_index(&world, nodes - 1);
+    let sealed = adopted_seal_index(&world, nodes - 1).0;
     let silenced = count_voting_victims(&world, nodes - 1, nodes - victims);
     world.hosts.iter_mut().for_each(|host| host.script = None);
     world.run_until(world.round_start_time(2 + rounds + ROUNDS_AFTER_ATTACK) - 1_000);

@@ -1,5 +1,6 @@
 //! Votes are lost just as they are sent, so the seal is decided only if they are sent again.
 
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::seal::Step;
 
@@ -10,7 +11,7 @@ use crate::participants::NetworkKind;
 /// The number of hosts.
 pub const NODES: usize = 12;
 /// The index of the seal of round 1.
-const TARGET_SEAL_INDEX: u64 = 2;
+const TARGET_SEAL_INDEX: SealIndex = SealIndex(2);
 const TARGET_ROUND: u64 = 1;
 /// How long a cut lasts.
 const CUT_MS: u64 = 4_000;

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use hypernode_core::types::clock::Round;
+use hypernode_core::types::clock::{Round, SealIndex};
 use hypernode_core::types::seal::Step;
 
 use crate::checks::Violation;
@@ -17,7 +17,7 @@ use crate::world::World;
 /// The number of hosts. The first half learns the seal at once.
 pub const NODES: usize = 14;
 /// The index of the seal of round 2.
-const TARGET_SEAL_INDEX: u64 = 3;
+const TARGET_SEAL_INDEX: SealIndex = SealIndex(3);
 const TARGET_ROUND: u64 = 2;
 
 /// The result of [`halves`].
@@ -95,11 +95,11 @@ pub fn halves(seed: &str, kind: NetworkKind, slots: u64) -> Halves {
         anchors_differ,
         learnt_ms,
         agreed_ms,
-        seals: world.common_seal_index(),
+        seals: world.common_seal_index().0,
         sealed_round: sealed.map_or(0, |seal| seal.round.0),
         last_round,
         banned: status.map(|status| status.peers.banned).sum(),
-        named: made.map(|names| names.into_iter().collect()),
+        named: made.map(|names| names.into_iter().map(|index| index.0).collect()),
         violations: world.checks.violations,
     }
 }
@@ -112,7 +112,7 @@ fn count_adopters(world: &World) -> [usize; 2] {
 }
 
 /// The seal index that each block after `TARGET_ROUND` names, on a host's chain.
-fn seal_index_per_block(world: &World, host: usize) -> Vec<u64> {
+fn seal_index_per_block(world: &World, host: usize) -> Vec<SealIndex> {
     let chain = world.checks.oracle.ancestors(&world.checks.tips[host].hash);
     let since = chain.take_while(|block| block.round.0 > TARGET_ROUND);
     since.map(|block| block.seal.index).collect()

@@ -2,6 +2,8 @@
 //! because nobody else appears in their blocks. When the others return, all vote, and seal the
 //! missed rounds.
 
+use hypernode_core::types::clock::SealIndex;
+
 use crate::checks::Violation;
 use crate::honest_network::{
     adopted_seal_index, all_sealed, honest_network, round_ms, run_while, seal_of, state_of,
@@ -84,11 +86,11 @@ pub fn outage(seed: &str, kind: NetworkKind, nodes: usize, away: Away) -> Outage
     world.run_until(world.round_start_time(ROUNDS_BEFORE_OUTAGE + OUTAGE_ROUNDS + 3));
     world.check_disks();
     let later = state_of(&world, 0).map_or(0, |state| state.voters.len());
-    let rounds = (first + 1..).map_while(|index| seal_of(&world, 0, index));
+    let rounds = (first + 1).through(SealIndex::MAX).map_while(|index| seal_of(&world, 0, index));
     Outage {
         nodes,
         slots: u64::from(spec.slots),
-        sealed: [first, last],
+        sealed: [first.0, last.0],
         resumed_ms,
         round_ms,
         rounds: rounds.map(|seal| seal.round.0).collect(),

@@ -1,6 +1,7 @@
 //! Power cuts around the commit: a voter that has locked a value must come back with its lock,
 //! whatever output of the commit was its last.
 
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::seal::Step;
 use hypernode_core::types::sign::Lock;
 
@@ -13,7 +14,7 @@ use crate::world::World;
 /// The number of hosts.
 pub const NODES: usize = 10;
 /// The index of the seal of round 1.
-const TARGET_SEAL_INDEX: u64 = 2;
+const TARGET_SEAL_INDEX: SealIndex = SealIndex(2);
 const TARGET_ROUND: u64 = 1;
 
 /// Who loses power.

@@ -110,13 +110,14 @@ pub fn old_voters(seed: &str, kind: NetworkKind) -> OldVoters {
         reason.as_ref().is_some_and(|reason| is_expected_halt(reason, held, &listed));
     wipe_and_restart(&mut world, LATE_HOST, &listed);
     world.run_until(world.now + world.participants.network.clock.slot_ms);
-    let caught_up = (index..=adopted_seal_index(&world, 0))
+    let caught_up = index
+        .through(adopted_seal_index(&world, 0))
         .all(|index| seal_of(&world, LATE_HOST, index) == seal_of(&world, 0, index));
     (STAY..NODES).for_each(|host| wipe_and_restart(&mut world, host, &listed));
     world.run_until(world.now + 2 * round_ms(&world));
     OldVoters {
         is_certified: held.is_some_and(|held| held != listed.checkpoint),
-        sealed,
+        sealed: sealed.map(|index| index.0),
         is_ignored,
         halted,
         reason: reason.map(|reason| reason.code()),
@@ -154,7 +155,7 @@ fn run_until_checkpoint(seed: &str, kind: NetworkKind) -> (World, Listed, Recove
     (STAY..NODES).for_each(|host| world.switch_off(host));
     // In the middle of the round after the one whose last block is listed.
     world.run_until(world.finish_time(CHECKPOINT_ROUND) + round_ms(&world) / 2);
-    let stalled = [before, adopted_seal_index(&world, 0)];
+    let stalled = [before.0, adopted_seal_index(&world, 0).0];
     let host = &world.hosts[0];
     let node = host.node().expect("who stays runs");
     // Those who have left may still have sent a heartbeat in that round.
@@ -206,7 +207,7 @@ fn finish(world: &mut World, hosts: usize, recovery: Recovery) -> Recovery {
     let last_blocks = chain.filter(|block| block.round.0 == last_round).count();
     let sealed = world.checks.seals.newest_adopted(0);
     Recovery {
-        sealed: sealed.map_or(0, |seal| seal.index),
+        sealed: sealed.map_or(0, |seal| seal.index.0),
         sealed_round: sealed.map_or(0, |seal| seal.round.0),
         last_round,
         voters: state_of(world, 0).map_or(0, |state| state.voters.len()),

@@ -3,7 +3,7 @@
 //! confirms and it has listened for two rounds. If only the sign state's file was overwritten, the
 //! database reveals that.
 
-use hypernode_core::types::clock::Round;
+use hypernode_core::types::clock::{Round, SealIndex};
 use hypernode_core::types::seal::Step;
 use hypernode_core::types::sign::{ProtectionState, SignState};
 
@@ -36,7 +36,7 @@ pub struct Restored {
 }
 
 /// The index, view and step of the last signed vote.
-fn last_vote(signed: &SignState) -> Option<(u64, u32, Step)> {
+fn last_vote(signed: &SignState) -> Option<(SealIndex, u32, Step)> {
     signed.vote.map(|vote| (vote.index, vote.view, vote.step))
 }
 

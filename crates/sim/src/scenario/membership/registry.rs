@@ -2,6 +2,7 @@
 //! is silent (`docs/protocol.md` §5): seals come round after round, with the new registry as soon
 //! as enough know it, and with the present one until then.
 
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::rng::Rng;
 
 use crate::checks::Violation;
@@ -70,7 +71,8 @@ pub fn late_registry(
         .clone()
         .filter(|host| state_of(&world, *host).is_some_and(|state| state.registry == expected))
         .count();
-    let indices: Vec<u64> = running.clone().map(|host| adopted_seal_index(&world, host)).collect();
+    let indices: Vec<SealIndex> =
+        running.clone().map(|host| adopted_seal_index(&world, host)).collect();
     let agreed = (takers == 0 || takers == running.len())
         && indices.iter().all(|index| *index == indices[0]);
     let figures = state_of(&world, OFFLINE_MEMBERS).map(|state| state.figures).unwrap_or_default();

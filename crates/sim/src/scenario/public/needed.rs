@@ -2,6 +2,7 @@
 
 use hypernode_core::contract::event::{Input, RestoredKey};
 use hypernode_core::report::health::Health;
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::sign::{ProtectionState, SignState, UnprovenReason};
 
 use super::closed_crowd::launch;
@@ -33,12 +34,16 @@ impl Stage {
         let missing = ProtectionState::Unproven(UnprovenReason::Missing);
         let mut stage = Stage::without_sign_state(seed, running, missing);
         stage.world.hosts[NEEDED].recovery_state =
-            vec![Input::RestoredKey(RestoredKey::new(0, None))];
+            vec![Input::RestoredKey(RestoredKey::new(SealIndex(0), None))];
         stage
     }
 
     fn confirm(&mut self) {
-        self.world.deliver(NEEDED, Input::RestoredKey(RestoredKey::new(0, Some(Vec::new()))), 0);
+        self.world.deliver(
+            NEEDED,
+            Input::RestoredKey(RestoredKey::new(SealIndex(0), Some(Vec::new()))),
+            0,
+        );
     }
 
     fn needed_signs(&self) -> bool {

@@ -7,7 +7,7 @@ use hypernode_core::contract::registry_status::RegistryStatus;
 use hypernode_core::contract::tables;
 use hypernode_core::node::{Node, RestartRefusal, Standstill};
 use hypernode_core::rules::sealed::SealedState;
-use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::clock::{SealIndex, Timestamp};
 use hypernode_core::types::message::restart::Restart;
 use hypernode_core::types::rng::Rng;
 
@@ -148,9 +148,12 @@ impl Stage {
         let world = &self.world;
         let going_on: Vec<usize> =
             self.running().filter(|host| !world.checks.seals.halted.contains(host)).collect();
-        let newest =
-            going_on.iter().map(|host| adopted_seal_index(world, *host)).max().unwrap_or(0);
-        for index in 1..=newest {
+        let newest = going_on
+            .iter()
+            .map(|host| adopted_seal_index(world, *host))
+            .max()
+            .unwrap_or(SealIndex::GENESIS);
+        for index in SealIndex(1).through(newest) {
             let mut seals: Vec<_> =
                 going_on.iter().filter_map(|host| seal_of(world, *host, index)).collect();
             seals.dedup();

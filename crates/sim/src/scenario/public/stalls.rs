@@ -2,6 +2,7 @@
 //! (`docs/protocol.md` §10).
 
 use hypernode_core::contract::tables;
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::seal::Step;
 
 use super::closed_crowd::launch;
@@ -23,11 +24,11 @@ impl Stage {
         }
     }
 
-    fn open_index(&self) -> u64 {
+    fn open_index(&self) -> SealIndex {
         self.world.checks.seals.next_seal_index(0)
     }
 
-    fn has_signed(&self, host: usize, (index, view, step): (u64, u32, Step)) -> bool {
+    fn has_signed(&self, host: usize, (index, view, step): (SealIndex, u32, Step)) -> bool {
         let vote = self.world.hosts[host].disk.signed.vote;
         vote.is_some_and(|vote| (vote.index, vote.view, vote.step) >= (index, view, step))
     }
@@ -39,14 +40,14 @@ fn voters_that_come_back_rounds_later_seal_the_registry_to_which_they_are_bound(
     let index = stage.open_index();
     let seller = VOTERS - 1;
     stage.world.ledger.sell(seller);
-    let index = (index..index + 3).find(|index| {
+    let index = index.through(index + 2).find(|index| {
         // The commits get lost for a while, so that all are bound before anybody decides.
         stage.world.drop_votes(*index, Step::Commit, vec![true; VOTERS], 2_000);
         stage.run_until(|stage| {
             (0..VOTERS).all(|host| stage.has_signed(host, (*index, 0, Step::Commit)))
         });
         let prepared = stage.world.hosts[0].disk.prepare_quorum(*index).expect("it is locked");
-        let sealed = tables::seal(&stage.world.hosts[0].disk, index - 1).expect("it is sealed");
+        let sealed = tables::seal(&stage.world.hosts[0].disk, *index - 1).expect("it is sealed");
         prepared.checkpoint.registry != sealed.checkpoint().registry
     });
     let index = index.expect("the sale changes the registry");

@@ -16,7 +16,7 @@ use crate::fixture::{self, Disk, key};
 use crate::rules::refusal::Refusal;
 use crate::types::block::Block;
 use crate::types::checkpoint::{Voter, voters_digest};
-use crate::types::clock::{Height, Round, Slot};
+use crate::types::clock::{Height, Round, SealIndex, Slot};
 use crate::types::hash::Hash;
 use crate::types::network::{Listed, Network, Parameters};
 use crate::types::point::Point;
@@ -99,11 +99,12 @@ fn adopts_thirty_seals(mut single_node: SingleNode) {
         }
         assert!(of_table(&single_node.disk, Table::States) <= 3, "older states are forgotten");
     }
-    assert_eq!(single_node.chain.sealed().seal.index, 30);
+    assert_eq!(single_node.chain.sealed().seal.index, SealIndex(30));
     assert_eq!(single_node.change.undone.len(), 0);
     assert_eq!(of_table(&single_node.disk, Table::Seals), 30);
     let brought = (1..=30).filter(|index| {
-        let seal = crate::contract::tables::seal(&single_node.disk, *index).expect("it is there");
+        let seal = crate::contract::tables::seal(&single_node.disk, SealIndex(*index))
+            .expect("it is there");
         seal.seal.voters.is_some()
     });
     assert!(brought.count() >= 4, "voters came and went");
@@ -257,14 +258,14 @@ fn seal_of_another_state_or_of_an_invalid_block_is_a_breach() {
         .for_each(|block| assert_eq!(other.take(block), HeaderVerdict::Added));
     let point = one.chain.tip().point;
     let mut state = one.chain.state_at(&point, &one.disk).expect("on the chain");
-    let ours = state.checkpoint(4, point.height, point.hash);
+    let ours = state.checkpoint(SealIndex(4), point.height, point.hash);
     state.beacon = Hash([9; 32]);
-    let theirs = state.checkpoint(4, point.height, point.hash);
+    let theirs = state.checkpoint(SealIndex(4), point.height, point.hash);
     let seal =
         one.builder.seal(one.certificates.last(), one.certificates.electorate(), theirs, &[], &[]);
     assert_eq!(one.certify(&seal), AddSealResult::Added);
-    assert_eq!(one.chain.breach(), Some(&Breach::State { index: 4, ours: ours.state }));
-    assert_eq!((one.chain.sealed().seal.index, one.chain.has_work()), (3, false));
+    assert_eq!(one.chain.breach(), Some(&Breach::State { index: SealIndex(4), ours: ours.state }));
+    assert_eq!((one.chain.sealed().seal.index, one.chain.has_work()), (SealIndex(3), false));
     one.restart();
     assert_eq!(one.certify(&seal), AddSealResult::Known);
     assert!(one.chain.breach().is_some(), "it is found again");
@@ -289,7 +290,7 @@ fn seal_of_another_state_or_of_an_invalid_block_is_a_breach() {
     assert_eq!(other.take(&second), HeaderVerdict::Added);
     assert_eq!(other.change.refused, [(second.header.point(), Refusal::DuplicateKey)]);
     let point = second.header.point();
-    let index = 4;
+    let index = SealIndex(4);
     let checkpoint = crate::types::checkpoint::Checkpoint {
         index,
         round: Round(4),
@@ -415,10 +416,10 @@ fn damaged_state_or_chain_is_an_error_at_open() {
     let open = |disk: Disk| SingleNode::on(network(), disk).map(|_| ());
     assert_eq!(open(one.disk.clone()), Ok(()));
     let mut disk = one.disk.clone();
-    disk.entries.remove(&(Table::Seals, index_key(3)));
+    disk.entries.remove(&(Table::Seals, index_key(SealIndex(3))));
     assert!(open(disk).is_err(), "a state without its seal");
     let mut disk = one.disk.clone();
-    disk.entries.get_mut(&(Table::States, index_key(3))).expect("there")[5] ^= 1;
+    disk.entries.get_mut(&(Table::States, index_key(SealIndex(3)))).expect("there")[5] ^= 1;
     assert!(open(disk).is_err(), "another state");
     let mut disk = one.disk.clone();
     let record = main_record(&disk, Height(9)).expect("there");
@@ -466,7 +467,7 @@ fn chain_goes_on_with_the_voters_of_a_listed_checkpoint() {
     let before = state.clone();
     let parameters = Parameters { messages_max: 900, ..network.parameters };
     state.bring((&brought, Some(parameters)), &before, &network);
-    let checkpoint = state.checkpoint(4, cut.height, cut.hash);
+    let checkpoint = state.checkpoint(SealIndex(4), cut.height, cut.hash);
     assert_eq!(checkpoint.voters, voters_digest(&brought));
     let mut listing = Network::clone(&network);
     let (voters, parameters) = (Some(brought), Some(parameters));

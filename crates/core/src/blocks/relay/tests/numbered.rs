@@ -12,7 +12,7 @@ use crate::fixture;
 use crate::p2p::peers::Peers;
 use crate::rules::quorum::Electorate;
 use crate::types::checkpoint::Checkpoint;
-use crate::types::clock::{Round, Slot};
+use crate::types::clock::{Round, SealIndex, Slot};
 use crate::types::message::compact::{CompactMessage, Positions, Series, VotersTag};
 use crate::types::message::{PeerMessage, Tip};
 use crate::types::tx::{Subject, Tx};
@@ -28,7 +28,7 @@ impl Fixture {
         for peer in 2..=4 {
             test.peers.set_tip(PeerId(peer), tip_at(&ours));
         }
-        test.peers.set_tip(PeerId(5), tip_at(&fixture::checkpoint(1, 1)));
+        test.peers.set_tip(PeerId(5), tip_at(&fixture::checkpoint(SealIndex(1), 1)));
         test
     }
 
@@ -130,9 +130,9 @@ fn numbers_of_the_former_voters_are_understood_and_older_ones_are_not() {
     let (series, positions) = test.number(&test.tx(7));
     let fewer = Rc::new(Electorate::new(&test.builder.anchor.state.voters[..1]));
 
-    test.relay.numbering.follow(&fixture::checkpoint(1, 1), &fewer);
+    test.relay.numbering.follow(&fixture::checkpoint(SealIndex(1), 1), &fewer);
     assert_eq!(test.relay.lacking(&series, &positions, &test.mempool).len(), 1);
 
-    test.relay.numbering.follow(&fixture::checkpoint(2, 2), &fewer);
+    test.relay.numbering.follow(&fixture::checkpoint(SealIndex(2), 2), &fewer);
     assert_eq!(test.relay.lacking(&series, &positions, &test.mempool), []);
 }

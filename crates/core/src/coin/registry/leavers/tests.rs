@@ -3,6 +3,7 @@
 use super::*;
 use crate::contract::tables::Overlay;
 use crate::fixture::{self, Disk};
+use crate::types::clock::SealIndex;
 use crate::types::hash::Hash;
 use crate::types::pow::PowAddress;
 use crate::types::seal::{Quorum, Seal};
@@ -14,15 +15,15 @@ const MEMBERS: u8 = 100;
 fn disk(missing: &[u8]) -> Disk {
     let empty = Disk::default();
     let mut db = Overlay::new(&empty);
-    for (index, missing) in (1..).zip(missing) {
+    for (index, missing) in (1..).map(SealIndex).zip(missing) {
         let addresses = || (*missing..MEMBERS).map(|it| Address([it; 25]));
         let checkpoint =
-            Checkpoint { round: Round(index), ..fixture::checkpoint(index, 1 + missing) };
+            Checkpoint { round: Round(index.0), ..fixture::checkpoint(index, 1 + missing) };
         let registry = Some(addresses().map(|it| Registered::member(it, None, 1)).collect());
         let seal = Seal { certificate: Quorum::new(checkpoint, 0, &[]), registry, voters: None };
-        let stored = StoredSeal { seal, registry_at: index, voters_at: 0 };
+        let stored = StoredSeal { seal, registry_at: index, voters_at: SealIndex(0) };
         db.put(Table::Seals, tables::index_key(index), &stored);
-        let counters = |it| MemberFigures { shares: index, ..MemberFigures::new(it, Round(1)) };
+        let counters = |it| MemberFigures { shares: index.0, ..MemberFigures::new(it, Round(1)) };
         let figures = Figures { rounds: 0, members: addresses().map(counters).collect() };
         db.put(Table::Figures, tables::index_key(index), &figures);
     }
@@ -74,22 +75,26 @@ fn disk_with_replaced_founder(network: &Network, quick_seals: u64) -> (Disk, Rou
     };
     let empty = Disk::default();
     let mut db = Overlay::new(&empty);
-    for index in 1..=quick_seals {
+    for index in (1..=quick_seals).map(SealIndex) {
         let quick = Checkpoint { state: Hash([0; 32]), ..fixture::checkpoint(index, 1) };
-        let stored = StoredSeal { seal: seal_of(quick, None), registry_at: 0, voters_at: 0 };
+        let stored = StoredSeal {
+            seal: seal_of(quick, None),
+            registry_at: SealIndex(0),
+            voters_at: SealIndex(0),
+        };
         db.put(Table::Seals, tables::index_key(index), &stored);
     }
 
-    let index = quick_seals + 1;
+    let index = SealIndex(quick_seals + 1);
     let founder = genesis_state(network).registry[0];
     let registration = Registered { reward: PowAddress([7; 28]), ..founder };
     let seal = seal_of(fixture::checkpoint(index, 1), Some(vec![registration]));
-    let stored = StoredSeal { seal, registry_at: index, voters_at: 0 };
+    let stored = StoredSeal { seal, registry_at: index, voters_at: SealIndex(0) };
     db.put(Table::Seals, tables::index_key(index), &stored);
 
     let counters = MemberFigures { shares: 1, ..MemberFigures::new(founder.address, round) };
     let figures = Figures { rounds: 1, members: vec![counters] };
-    db.put(Table::Figures, tables::index_key(round.0), &figures);
+    db.put(Table::Figures, tables::index_key(SealIndex(round.0)), &figures);
 
     let mut disk = Disk::default();
     disk.write(db.into_batch());

@@ -6,7 +6,7 @@ use super::{COST_BUDGETS_PER_SECOND, COST_UNIT, Work, WorkQueue};
 use crate::contract::event::PeerId;
 use crate::fixture;
 use crate::p2p::peers::Peer;
-use crate::types::clock::Monotonic;
+use crate::types::clock::{Monotonic, SealIndex};
 use crate::types::hash::Hash;
 use crate::types::message::PeerMessage;
 
@@ -18,7 +18,7 @@ fn peer(id: u64, masternode: bool) -> Peer {
 }
 
 fn request(number: u64) -> PeerMessage {
-    PeerMessage::WantSeals { request: 0, after: number }
+    PeerMessage::WantSeals { request: 0, after: SealIndex(number) }
 }
 
 fn next_request(queue: &mut WorkQueue) -> Option<(PeerId, PeerMessage)> {

@@ -8,6 +8,7 @@ use crate::contract::note::Ruling;
 use crate::fetch::serve;
 use crate::fixture::ChainBuilder;
 use crate::types::checkpoint::{Checkpoint, voters_digest};
+use crate::types::clock::SealIndex;
 use crate::types::message::PeerMessage;
 use crate::types::network::{Listed, Network};
 
@@ -39,14 +40,14 @@ fn listed_checkpoint_replaces_the_voters_and_outranks_their_certificate() {
     let AddSealResult::Conflict(conflict) = test.add(&old.seals[0]) else { panic!("a conflict") };
     assert_eq!((conflict.ruling, conflict.held), (Ruling::Listed, listed));
     // It has no certificate, so it is not served. And peers are asked only for the seals after it.
-    let (_, sent) = test.event(|_, ctx| serve::send_seals(ctx, PeerId(9), 1, 0));
+    let (_, sent) = test.event(|_, ctx| serve::send_seals(ctx, PeerId(9), 1, SealIndex(0)));
     assert!(matches!(&sent[0].1, PeerMessage::Seals { seals, .. } if seals.len() == 2), "{sent:?}");
-    for after in [2, u64::MAX - 1, u64::MAX] {
+    for after in [2, u64::MAX - 1, u64::MAX].map(SealIndex) {
         let (_, sent) = test.event(|_, ctx| serve::send_seals(ctx, PeerId(9), 1, after));
         assert!(matches!(&sent[0].1, PeerMessage::Seals { seals, .. } if seals.is_empty()));
     }
-    let (peer, number, after) = test.join(2, 4).expect("it has newer ones");
-    assert_eq!(after, 3);
+    let (peer, number, after) = test.join(2, SealIndex(4)).expect("it has newer ones");
+    assert_eq!(after, SealIndex(3));
     let electorate = test.certificates.electorate().clone();
     let mut new = SealChain { seals: Vec::new(), last: listed, electorate: (*electorate).clone() };
     new.grow(&test.builder, 1, "new");
@@ -71,10 +72,10 @@ fn certificate_of_a_listed_checkpoint_is_fetched_afterwards_and_served_to_newcom
     for (member, answer, served) in [(2, &[][..], 0), (3, &forged, 0), (4, &line.seals, 1)] {
         let (peer, number, after) =
             test.join_with(member, line.last.seal()).expect("each member is asked");
-        assert_eq!((peer, after), (PeerId(member.into()), 0));
+        assert_eq!((peer, after), (PeerId(member.into()), SealIndex(0)));
         test.answer(peer, number, answer);
         assert_eq!(test.later(60_000), None, "but only once");
-        let (_, sent) = test.event(|_, ctx| serve::send_seals(ctx, PeerId(9), 1, 0));
+        let (_, sent) = test.event(|_, ctx| serve::send_seals(ctx, PeerId(9), 1, SealIndex(0)));
         assert!(matches!(&sent[0].1, PeerMessage::Seals { seals, .. } if seals.len() == served));
     }
     assert_eq!(test.join_with(5, line.last.seal()), None);
@@ -90,7 +91,7 @@ fn seal_that_contradicts_a_listed_checkpoint_is_found_before_and_after_it_is_sto
     let mut test = Fixture::new(network);
     assert_eq!(test.add(&line.seals[0]), AddSealResult::Added);
     let wide = Checkpoint { round: listed.round, height: listed.height, ..line.next("b") };
-    let wide = Checkpoint { index: 2, ..wide };
+    let wide = Checkpoint { index: SealIndex(2), ..wide };
     let last = *test.certificates.last();
     let seal = test.builder.seal(&last, test.certificates.electorate(), wide, &[], &[]);
     let AddSealResult::Conflict(conflict) = test.add(&seal) else { panic!("a conflict") };

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use super::*;
 use crate::contract::event::RequestId;
 use crate::contract::tables::{RowKind, Table};
+use crate::types::clock::SealIndex;
 use crate::types::message::PeerMessage;
 use crate::types::seal::Step;
 use crate::types::sign::{SignRecord, VoteRecord};
@@ -37,7 +38,8 @@ fn block() -> Output {
 }
 
 fn guard() -> Output {
-    let vote = VoteRecord { index: 1, view: 0, step: Step::Prepare, value: None, lock: None };
+    let vote =
+        VoteRecord { index: SealIndex(1), view: 0, step: Step::Prepare, value: None, lock: None };
     Output::Guard(SignRecord::Vote(vote))
 }
 

@@ -7,6 +7,7 @@ use crate::finality::conflicting_certificates::ConflictingCertificate;
 use crate::finality::halt::{self, HaltReason};
 use crate::rules::refusal::Refusal;
 use crate::types::checkpoint::Checkpoint;
+use crate::types::clock::SealIndex;
 use crate::types::evidence::OffenceKind;
 use crate::types::network::Listed;
 use crate::types::seal::Seal;
@@ -30,7 +31,7 @@ impl World {
 
     /// Runs until the node halts, asserts that it still reports the halt after a restart, and
     /// returns the reason.
-    fn halts(&mut self, code: &str, index: u64) -> HaltReason {
+    fn halts(&mut self, code: &str, index: SealIndex) -> HaltReason {
         assert!(self.run(20_000, |world| world.node.halted().is_some()), "{code}");
         assert_eq!(self.blamed(), []);
         let record = self.node.halted().cloned().expect("it has");
@@ -98,7 +99,7 @@ fn second_certificate_for_the_newest_seal_halts_the_node() {
     one.seal();
     let mut world = World::new(other.disk);
     world.join(1, Server::honest(one));
-    let reason = world.halts("certificates", 6);
+    let reason = world.halts("certificates", SealIndex(6));
     let HaltReason::Certificates { held, other } = reason else { panic!("{reason:?}") };
     assert_eq!((&*held, other.checkpoint), (&ours.certificate, theirs));
     // The conflicting seal does not replace ours.
@@ -109,9 +110,9 @@ fn second_certificate_for_the_newest_seal_halts_the_node() {
     // The node has evidence against all who signed both seals, and reports the conflict only once.
     world.run(60_000, |_| false);
     let status = world.node.status(at(&network(), world.ms));
-    assert!(status.evidence.iter().all(|it| it.kind == OffenceKind::Votes { index: 6 }));
+    assert!(status.evidence.iter().all(|it| it.kind == OffenceKind::Votes { index: SealIndex(6) }));
     assert_eq!(status.evidence.len(), ALL.len());
-    assert_eq!(world.conflicts, [(6, Ruling::Halts)]);
+    assert_eq!(world.conflicts, [(SealIndex(6), Ruling::Halts)]);
 }
 
 #[test]
@@ -132,13 +133,13 @@ fn sealed_state_that_differs_from_ours_halts_the_node() {
     let (mut one, other) = two_on_one_chain();
     let point = one.chain.tip().point;
     let mut state = one.chain.state_at(&point, &one.disk).expect("on the chain");
-    let ours = state.checkpoint(6, point.height, point.hash);
+    let ours = state.checkpoint(SealIndex(6), point.height, point.hash);
     state.beacon = Hash([9; 32]);
-    let seal = sealed(&one, state.checkpoint(6, point.height, point.hash));
+    let seal = sealed(&one, state.checkpoint(SealIndex(6), point.height, point.hash));
     assert_eq!(one.certify(&seal), AddSealResult::Added);
     let mut world = World::new(other.disk);
     world.join(1, Server::honest(one));
-    let reason = world.halts("state_differs", 6);
+    let reason = world.halts("state_differs", SealIndex(6));
     let certificate = Box::new(seal.certificate);
     assert_eq!(reason, HaltReason::State { certificate, ours: ours.state });
 }
@@ -159,7 +160,7 @@ fn sealed_block_that_our_rules_refuse_halts_the_node() {
     let bad = Block { header, messages: bad.messages };
     let point = bad.header.point();
     let checkpoint = Checkpoint {
-        index: 6,
+        index: SealIndex(6),
         round: Round(7),
         height: point.height,
         block: point.hash,
@@ -183,7 +184,7 @@ fn sealed_block_that_our_rules_refuse_halts_the_node() {
     }
     one.certify(&seal);
     world.join(1, Server::honest(one));
-    let reason = world.halts("sealed_refused", 6);
+    let reason = world.halts("sealed_refused", SealIndex(6));
     let (certificate, why) = (Box::new(seal.certificate), Refusal::DuplicateKey);
     assert_eq!(reason, HaltReason::Refused { certificate, why });
 }
@@ -193,7 +194,7 @@ fn listed_checkpoint_that_contradicts_our_seal_halts_the_node() {
     let (one, mut other, _) = parted();
     let (held, listed) = (other.seal(), *one.certificates.last());
     let mut world = World::on(listing(listed), other.disk);
-    let reason = world.halts("listed_checkpoint", 6);
+    let reason = world.halts("listed_checkpoint", SealIndex(6));
     assert_eq!(reason, HaltReason::Listed { held: Box::new(held.certificate), listed });
 }
 

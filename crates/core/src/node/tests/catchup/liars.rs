@@ -1,6 +1,7 @@
 //! Tests sync with peers whose answers do not match the tips that they have announced.
 
 use super::*;
+use crate::types::clock::SealIndex;
 
 #[test]
 fn peer_that_serves_another_chain_than_its_tip_is_passed_over() {
@@ -18,7 +19,11 @@ fn peer_that_serves_another_chain_than_its_tip_is_passed_over() {
             world.show(forger);
         }
         world.run(5_000, |_| false);
-        assert_eq!(world.node.replica.chain().sealed().seal.index, 0, "nothing of it is taken");
+        assert_eq!(
+            world.node.replica.chain().sealed().seal.index,
+            SealIndex(0),
+            "nothing of it is taken"
+        );
         assert_eq!(world.blamed(), []);
         world.join(2, Server::honest(single_node(30, 0)));
         assert!(world.run(30_000, |world| world.is_at(&tip)));
@@ -64,7 +69,7 @@ fn peer_that_shows_seals_and_blocks_that_it_lacks_does_not_stop_sync() {
     let liar = Server::honest(single_node(3, 0));
     let nowhere = Point { height: Height(900), hash: BlockHash(Hash([9; 32])) };
     let mut tip = Tip { point: nowhere, weight: 9_000, ..liar.tip() };
-    tip.seal.index = 900;
+    tip.seal.index = SealIndex(900);
     let honest = Server::honest(single_node(4, 0));
     let goal = honest.tip();
     world.join(1, Server { tip: Some(tip), ..liar });
@@ -72,6 +77,6 @@ fn peer_that_shows_seals_and_blocks_that_it_lacks_does_not_stop_sync() {
     assert_eq!(world.blamed(), [], "perhaps its newest seals are listed ones");
     world.join(2, honest);
     assert!(world.run(60_000, |world| world.is_at(&goal)));
-    assert_eq!(world.node.replica.blocks.certificates().last().index, 4);
+    assert_eq!(world.node.replica.blocks.certificates().last().index, SealIndex(4));
     assert_eq!(world.blamed(), []);
 }

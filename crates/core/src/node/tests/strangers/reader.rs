@@ -11,7 +11,7 @@ use crate::node::Node;
 use crate::node::hostile::open;
 use crate::types::address::Address;
 use crate::types::checkpoint::Checkpoint;
-use crate::types::clock::{Monotonic, Now, Round, Slot};
+use crate::types::clock::{Monotonic, Now, Round, SealIndex, Slot};
 use crate::types::endpoint::Endpoint;
 use crate::types::hash::{Hash, hash};
 use crate::types::key::SecretKey;
@@ -104,8 +104,12 @@ impl Reader {
     pub(super) fn restart(&self) -> Restart {
         let voters = self.builder.anchor.state.voters.clone();
         let Checkpoint { registry, voters: signers, .. } = self.builder.anchor.checkpoint;
-        let checkpoint =
-            Checkpoint { registry, signers, voters: signers, ..fixture::checkpoint(1, 1) };
+        let checkpoint = Checkpoint {
+            registry,
+            signers,
+            voters: signers,
+            ..fixture::checkpoint(SealIndex(1), 1)
+        };
         let mut restart = Restart { checkpoint, voters, signatures: BTreeMap::new() };
         RESTART_KEYS.for_each(|it| restart.sign(&fixture::key(it), &self.builder.network));
         restart

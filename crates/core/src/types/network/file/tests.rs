@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::types::checkpoint::{Voter, voters_digest};
+use crate::types::clock::SealIndex;
 
 /// The main network's file with one text replaced.
 fn edited(from: &str, to: &str) -> Result<Network, NetworkError> {
@@ -47,7 +48,7 @@ fn syntax_error_is_reported_with_its_line() {
 fn listed_checkpoints_are_bounded_and_no_part_of_the_identity() {
     let voter = Voter { public_key: crate::types::key::PublicKey([5; 32]), weight: 1 };
     let digest = voters_digest(&[voter]);
-    let listed = |index: u64, voters: Hash, electorate: &str| {
+    let listed = |index: SealIndex, voters: Hash, electorate: &str| {
         let some = "11".repeat(32);
         format!(
             "\n[[checkpoint]]\nindex = {index}\nround = {index}\nheight = {index}\nblock = \"{some}\"\n\
@@ -59,7 +60,10 @@ fn listed_checkpoints_are_bounded_and_no_part_of_the_identity() {
         format!("[[checkpoint.electorate]]\npublic_key = \"{}\"\nweight = 1\n", voter.public_key);
     let base = Network::main().to_toml();
     let text = |parts: &[String]| base.clone() + &parts.concat();
-    let good = Network::parse(&text(&[listed(1, digest, ""), listed(7, digest, &brought)]));
+    let good = Network::parse(&text(&[
+        listed(SealIndex(1), digest, ""),
+        listed(SealIndex(7), digest, &brought),
+    ]));
     let good = good.expect("both are fine");
     assert_eq!(good.id(), Network::main().id());
     assert_eq!(good.checkpoints[1].voters, Some(vec![voter]));
@@ -69,9 +73,9 @@ fn listed_checkpoints_are_bounded_and_no_part_of_the_identity() {
     assert_eq!(Network::parse(&good.to_toml()), Ok(good));
     let error =
         |parts: &[String]| Network::parse(&text(parts)).expect_err("it is wrong").to_string();
-    let twice = error(&[listed(7, digest, ""), listed(7, digest, "")]);
+    let twice = error(&[listed(SealIndex(7), digest, ""), listed(SealIndex(7), digest, "")]);
     assert!(twice.starts_with("checkpoint.index, number 2: "), "{twice}");
-    let other = error(&[listed(7, Hash([1; 32]), &brought)]);
+    let other = error(&[listed(SealIndex(7), Hash([1; 32]), &brought)]);
     assert!(other.starts_with("checkpoint.voters, number 1: "), "{other}");
 }
 

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use hypernode_core::contract::tables::{self, Batch, DbView, Table};
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::hash::Hash;
 
 use super::super::{DATA_FILE, Depth, ReadOnlyStore, Store, StoreError, inspect};
@@ -27,11 +28,11 @@ fn journaling(dir: &Path) -> Store {
 }
 
 fn put(number: u64, bytes: usize) -> Batch {
-    Batch([((Table::Pool, tables::index_key(number)), Some(vec![7; bytes]))].into())
+    Batch([((Table::Pool, tables::index_key(SealIndex(number))), Some(vec![7; bytes]))].into())
 }
 
 fn delete(number: u64) -> Batch {
-    Batch([((Table::Pool, tables::index_key(number)), None)].into())
+    Batch([((Table::Pool, tables::index_key(SealIndex(number))), None)].into())
 }
 
 fn numbers(reader: &dyn DbView) -> Vec<u64> {

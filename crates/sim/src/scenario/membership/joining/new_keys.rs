@@ -3,7 +3,7 @@
 //! (`docs/protocol/13-storage.md`).
 
 use hypernode_core::retention::policy::Keep;
-use hypernode_core::types::clock::Slot;
+use hypernode_core::types::clock::{SealIndex, Slot};
 use hypernode_core::types::sign::{ProtectionState, SignState, UnprovenReason};
 
 use super::*;
@@ -21,7 +21,7 @@ impl JoiningNetwork {
     }
 
     fn has_jumped(&self, host: usize) -> bool {
-        self.world.status(host).unwrap().kept.is_some_and(|kept| kept.first_seal > 0)
+        self.world.status(host).unwrap().kept.is_some_and(|kept| kept.first_seal > SealIndex(0))
     }
 
     /// Switches a host off, and gives it an empty disk with a sign state like this.

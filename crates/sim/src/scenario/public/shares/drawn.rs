@@ -10,7 +10,7 @@ use std::rc::Rc;
 use hypernode_core::contract::event::{Output, Request};
 use hypernode_core::contract::note::Note;
 use hypernode_core::retention::policy::Keep;
-use hypernode_core::types::clock::Round;
+use hypernode_core::types::clock::{Round, SealIndex};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::tx::{Body, Tx};
@@ -210,7 +210,9 @@ impl Run {
         let key = self.stage.world.hosts[host].public_key();
         let guesses = self.guesses(host);
         let chain = self.sealed_chain();
-        chain.iter().any(|block| block.seal.index > 0 && guesses.contains(&tag(&block.seal, &key)))
+        chain.iter().any(|block| {
+            block.seal.index > SealIndex::GENESIS && guesses.contains(&tag(&block.seal, &key))
+        })
     }
 
     fn check_lazy_holders(&self) {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use hypernode_cli_support::input::api::ApiClient;
+use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::rng::Rng;
 use serde_json::{Value, json};
@@ -174,7 +175,7 @@ impl World {
         }
     }
 
-    fn newest_seal_index(&self) -> u64 {
+    fn newest_seal_index(&self) -> SealIndex {
         let mesh = &self.coin.mesh;
         let index = |node| mesh.engine(node).node().unwrap().newest_seal().index;
         mesh.running().into_iter().map(index).max().unwrap()

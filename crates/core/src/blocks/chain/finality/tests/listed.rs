@@ -9,7 +9,7 @@ use crate::fixture;
 use crate::fixture::single_node::SingleNode;
 use crate::types::block::Block;
 use crate::types::checkpoint::Checkpoint;
-use crate::types::clock::{Height, Round};
+use crate::types::clock::{Height, Round, SealIndex};
 use crate::types::hash::{BlockHash, hash};
 use crate::types::network::{Listed, Network};
 use crate::types::seal::Seal;
@@ -47,8 +47,8 @@ impl Past {
         past
     }
 
-    fn checkpoint(&self, index: u64) -> Checkpoint {
-        self.seals[usize::try_from(index).expect("few") - 1].certificate.checkpoint
+    fn checkpoint(&self, index: SealIndex) -> Checkpoint {
+        self.seals[usize::try_from(index.0).expect("few") - 1].certificate.checkpoint
     }
 
     /// The blocks up to the listed one.
@@ -59,7 +59,7 @@ impl Past {
     /// The same network, whose file lists the fifth seal.
     fn listing(&self) -> Rc<Network> {
         let mut network = Network::clone(&network());
-        network.checkpoints = vec![Listed::new(self.checkpoint(5))];
+        network.checkpoints = vec![Listed::new(self.checkpoint(SealIndex(5)))];
         Rc::new(network)
     }
 
@@ -85,18 +85,20 @@ impl Past {
                 assert_eq!(new.certify(seal), AddSealResult::Added);
             }
         }
-        new.prove(&self.path()[3 * usize::try_from(new.chain.sealed().seal.index).expect("few")..]);
+        new.prove(
+            &self.path()[3 * usize::try_from(new.chain.sealed().seal.index.0).expect("few")..],
+        );
         assert_eq!(new.chain.breach(), None);
         assert_eq!(new.chain.take_discarded(), None);
-        assert_eq!(new.chain.sealed().checkpoint, self.checkpoint(5));
-        assert_eq!(new.chain.tip().point, self.checkpoint(5).point());
+        assert_eq!(new.chain.sealed().checkpoint, self.checkpoint(SealIndex(5)));
+        assert_eq!(new.chain.tip().point, self.checkpoint(SealIndex(5)).point());
         assert!(!new.chain.awaits_seal());
         // From here on it is a node like any other.
         for block in &self.blocks[3 * LISTED..] {
             assert_eq!(new.take(block), HeaderVerdict::Added);
         }
         assert_eq!(new.certify(&self.seals[LISTED]), AddSealResult::Added);
-        assert_eq!(new.chain.sealed().checkpoint, self.checkpoint(6));
+        assert_eq!(new.chain.sealed().checkpoint, self.checkpoint(SealIndex(6)));
     }
 }
 
@@ -130,7 +132,7 @@ fn certificates_below_a_listed_checkpoint_are_discarded_when_a_peer_shows_others
         assert_eq!(new.certify(&seal), AddSealResult::Added);
     }
     new.chain.distrust_certificates();
-    assert_eq!(drop_discarded(&mut new), Some(Discarded { index: 1, is_shown: false }));
+    assert_eq!(drop_discarded(&mut new), Some(Discarded { index: SealIndex(1), is_shown: false }));
     assert_eq!((seals_on_disk(&new), new.chain.breach()), (0, None));
     past.arrives(&mut new);
 }
@@ -154,11 +156,11 @@ fn listed_checkpoint_with_another_state_than_its_blocks_give_is_a_breach() {
         assert_eq!(new.certify(seal), AddSealResult::Added);
     }
     new.prove(&past.path()[..3 * (LISTED - 1)]);
-    assert_eq!((new.chain.sealed().seal.index, new.chain.breach()), (4, None));
+    assert_eq!((new.chain.sealed().seal.index, new.chain.breach()), (SealIndex(4), None));
     new.take_listed();
     new.prove(&past.path()[3 * (LISTED - 1)..]);
-    assert!(matches!(new.chain.breach(), Some(Breach::State { index: 5, .. })));
-    assert_eq!(new.chain.sealed().seal.index, 4);
+    assert!(matches!(new.chain.breach(), Some(Breach::State { index: SealIndex(5), .. })));
+    assert_eq!(new.chain.sealed().seal.index, SealIndex(4));
 }
 
 #[test]
@@ -166,7 +168,7 @@ fn stored_chain_that_is_higher_than_the_listed_block_is_not_followed_past_it() {
     let past = Past::new();
     let mut before = SingleNode::new(network());
     (1..=9).for_each(|round| drop(before.round(round, &[0, 2], &[1])));
-    assert!(before.chain.tip().point.height > past.checkpoint(5).height);
+    assert!(before.chain.tip().point.height > past.checkpoint(SealIndex(5)).height);
     let mut new = SingleNode::on(past.listing(), before.disk).expect("whole");
     new.event(100, |_, _| {});
     assert!(new.chain.awaits_seal());
