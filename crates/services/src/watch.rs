@@ -21,7 +21,7 @@ use std::time::Instant;
 use hypernode_cli_support::error::{CommandError, CommandResult};
 use hypernode_cli_support::input::api::ApiClient;
 use hypernode_cli_support::input::config::Layers;
-use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::clock::{Monotonic, Timestamp};
 use hypernode_core::types::watch::Delivery;
 use hypernode_node::host::clock::SystemClock;
 use hypernode_node::outbound::instant;
@@ -53,7 +53,7 @@ mod switch_off;
 mod unavailable;
 
 /// How long alerts about monitors wait for the node's first answer, which names second contacts.
-const FIRST_ANSWER_SECONDS_MAX: u64 = 8;
+const FIRST_ANSWER_MS_MAX: u64 = 8_000;
 
 /// Shows a new message to the user.
 type Print<'a> = &'a mut dyn FnMut(&OwnerMessage) -> Result<(), CommandError>;
@@ -192,7 +192,7 @@ impl WatchService {
         };
         let alert = async {
             let may_send =
-                self.dispatcher.knows_owners() || self.uptime() >= FIRST_ANSWER_SECONDS_MAX;
+                self.dispatcher.knows_owners() || self.uptime() >= Monotonic(FIRST_ANSWER_MS_MAX);
             if may_send && let Some(worker) = &self.worker {
                 Wakeup::SideAlert(worker.alerts.recv().await.expect("the worker never ends"))
             } else {
@@ -242,9 +242,10 @@ impl WatchService {
         }
     }
 
-    /// Seconds since the start. All waits use this, since the clock may be set at any time.
-    fn uptime(&self) -> u64 {
-        instant().duration_since(self.started_at).as_secs()
+    /// The time since the start, rounded down to whole seconds. All waits use this, since the clock
+    /// may be set at any time.
+    fn uptime(&self) -> Monotonic {
+        Monotonic::from_secs(instant().duration_since(self.started_at).as_secs())
     }
 }
 

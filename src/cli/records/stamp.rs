@@ -17,7 +17,7 @@ use hypernode_cli_support::text::output::{Output, escape_path, print_stderr};
 use hypernode_cli_support::text::progress::Progress;
 use hypernode_core::rules::proof::{PROOF_BYTES_MAX, Proof, ProofError};
 use hypernode_core::search::record::{NewRecord, ProofDocument};
-use hypernode_core::types::clock::Height;
+use hypernode_core::types::clock::{Height, Timestamp};
 use hypernode_core::types::hash::{Hash, TxId};
 use hypernode_core::types::tx::Body;
 use hypernode_node::api_types::stamp_record;
@@ -59,7 +59,7 @@ pub(crate) struct Stamp {
 struct Stamped<'a> {
     proof: &'a Path,
     /// The time of the block that holds the record, in Unix milliseconds.
-    timestamp: u64,
+    timestamp: Timestamp,
     height: Height,
 }
 
@@ -79,7 +79,7 @@ impl Stamp {
         if global.json {
             out.json(
                 "stamp",
-                &Stamped { proof: &path, timestamp: header.timestamp.0, height: header.height },
+                &Stamped { proof: &path, timestamp: header.timestamp, height: header.height },
             )?;
         } else {
             let path = escape_path(&path);

@@ -4,7 +4,7 @@
 //! would block the other, or have it get the message again and again. So a message counts as sent
 //! when one contact has it. The copy for the other is then *owed*: it is kept here, and retried.
 
-use hypernode_core::types::clock::{DAY_MS, Timestamp};
+use hypernode_core::types::clock::{DAY_MS, Monotonic, Timestamp};
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::watch::Delivery;
 use hypernode_node::api_types::OwnerDocument;
@@ -37,7 +37,7 @@ impl Copies {
     /// whether some copy was accepted.
     pub(crate) fn offer(
         &mut self,
-        now: u64,
+        now: Monotonic,
         queue: &mut AlertQueue,
         envelope: Envelope,
         contacts: &[Contact],
@@ -69,7 +69,7 @@ impl Copies {
     /// Notes how an attempt has ended. Returns the messages whose fate that has decided.
     pub(crate) fn finish(
         &mut self,
-        now: u64,
+        now: Monotonic,
         time: Timestamp,
         queue: &mut AlertQueue,
         attempt: Attempt,
@@ -100,7 +100,7 @@ impl Copies {
     /// Offers the oldest copy for each contact, and drops those for contacts that were given up.
     pub(crate) fn retry(
         &mut self,
-        now: u64,
+        now: Monotonic,
         time: Timestamp,
         queue: &mut AlertQueue,
         owners: &[OwnerDocument],

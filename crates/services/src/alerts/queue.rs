@@ -6,7 +6,7 @@
 //! failed. Only the source knows whether it is still true, or whether another board has sent it.
 
 use hypernode_core::homes::alert_limits::{MONITOR_RETRY_MS, RETRY_MS, SEND_MS_MAX};
-use hypernode_core::types::clock::DAY_MS;
+use hypernode_core::types::clock::{DAY_MS, Monotonic};
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::watch::{Delivery, SendingReport};
 use hypernode_node::api_types::OwnerDocument;
@@ -26,7 +26,7 @@ const KEEPS_FAILING_DELAY_MS: u64 = 8 * 60_000;
 /// An attempt to send that has ended.
 pub type Attempt = (Envelope, SendResult);
 
-/// The messages that are on their way. Times are seconds since the service has started.
+/// The messages that are on their way.
 pub(crate) struct AlertQueue {
     pub quota: Quota,
     /// Messages in their order of arrival. The first for each contact is being sent.
@@ -43,7 +43,7 @@ pub(crate) struct AlertQueue {
 struct FailedAttempt {
     envelope: Envelope,
     why: String,
-    at: u64,
+    at: Monotonic,
     retry_delay_ms: u64,
 }
 
@@ -60,7 +60,7 @@ impl AlertQueue {
 
     /// Whether the message may be sent now. Monitors offer theirs only once, and time their own
     /// retries. Other sources ask at each poll, and so need not wait here while their news ages.
-    fn accepts(&self, now: u64, new: &Envelope) -> bool {
+    fn accepts(&self, now: Monotonic, new: &Envelope) -> bool {
         let is_for_other_owner = new.recipient.is_some();
         let alike =
             self.queued.iter().filter(|queued| queued.recipient.is_some() == is_for_other_owner);
@@ -77,7 +77,7 @@ impl AlertQueue {
     }
 
     /// Queues a message if it is accepted, and returns whether it was.
-    pub(crate) fn offer(&mut self, now: u64, envelope: Envelope) -> bool {
+    pub(crate) fn offer(&mut self, now: Monotonic, envelope: Envelope) -> bool {
         if !self.accepts(now, &envelope) {
             return false;
         }
@@ -108,7 +108,7 @@ impl AlertQueue {
     }
 
     /// Notes how an attempt has ended. Returns the messages that leave the queue, and their fate.
-    pub(crate) fn finish(&mut self, now: u64, attempt: Attempt) -> (Vec<Envelope>, Delivery) {
+    pub(crate) fn finish(&mut self, now: Monotonic, attempt: Attempt) -> (Vec<Envelope>, Delivery) {
         let (envelope, result) = attempt;
         // The source may have changed meanwhile.
         let envelope = self.first_for(&envelope).cloned().unwrap_or(envelope);
@@ -179,7 +179,7 @@ impl AlertQueue {
     /// Tells the node what has failed. The caller knows which kinds of message we can send.
     pub(crate) fn report(
         &mut self,
-        now: u64,
+        now: Monotonic,
         is_outbox_empty: bool,
         own_contacts: &[Contact],
     ) -> SendingReport {
@@ -216,7 +216,7 @@ impl AlertQueue {
         self.queued.iter().find(|queued| queued.has_same_destination(like))
     }
 
-    fn record_failure(&mut self, at: u64, envelope: &Envelope, mut why: String) {
+    fn record_failure(&mut self, at: Monotonic, envelope: &Envelope, mut why: String) {
         let Envelope { recipient, source, .. } = envelope;
         if let Some(member) = recipient {
             why = format!("to the owner of {member}: {why}");
@@ -261,8 +261,8 @@ impl FailedAttempt {
     }
 
     /// Whether the pause after the failure still lasts, if it is made longer by `extra_ms`.
-    fn is_pausing(&self, now: u64, extra_ms: u64) -> bool {
-        (self.at..self.at + (self.retry_delay_ms + extra_ms) / 1000).contains(&now)
+    fn is_pausing(&self, now: Monotonic, extra_ms: u64) -> bool {
+        (self.at..self.at.plus(self.retry_delay_ms + extra_ms)).contains(&now)
     }
 }
 
@@ -278,14 +278,17 @@ mod tests {
             OwnerMessage { event: Event::CutOff, member: None, at: 7, text: String::new() };
         let mut tries = Vec::new();
         for now in 0..1_000 {
-            if queue.offer(now, Envelope::new(message.clone(), None)) {
+            if queue.offer(Monotonic::from_secs(now), Envelope::new(message.clone(), None)) {
                 let envelope = queue.take_released().remove(0);
-                queue.finish(now, (envelope, Err("it is down".to_owned().into())));
+                queue.finish(
+                    Monotonic::from_secs(now),
+                    (envelope, Err("it is down".to_owned().into())),
+                );
                 tries.push(now);
             }
         }
         assert_eq!(tries, [0, 60, 180, 420, 900]);
-        assert!(queue.report(1_000, false, &[]).error.is_some());
-        assert_eq!(queue.report(1_000, true, &[]).error, None);
+        assert!(queue.report(Monotonic::from_secs(1_000), false, &[]).error.is_some());
+        assert_eq!(queue.report(Monotonic::from_secs(1_000), true, &[]).error, None);
     }
 }

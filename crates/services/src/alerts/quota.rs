@@ -14,7 +14,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hypernode_core::types::clock::{DAY_MS, Timestamp};
+use hypernode_core::types::clock::{DAY_MS, Monotonic, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::message::{Envelope, Event, Source};
@@ -58,7 +58,7 @@ struct Usage {
     rationed: BTreeSet<String>,
     /// When the service will take a whole burst again.
     #[serde(skip)]
-    rested_at: u64,
+    rested_at: Monotonic,
 }
 
 impl Quota {
@@ -75,14 +75,14 @@ impl Quota {
     }
 
     /// Counts a message if it may be sent now, and returns whether it may.
-    pub(super) fn take(&mut self, now: u64, envelope: &Envelope) -> bool {
+    pub(super) fn take(&mut self, now: Monotonic, envelope: &Envelope) -> bool {
         let Some(time) = self.time else { return true };
         let Some(service) = Service::of(envelope) else { return true };
         let usage = self.used.entry(service).or_default();
-        let (burst, seconds_per_message) = service.pace();
+        let (burst, ms_per_message) = service.pace();
 
         if envelope.recipient.is_some() {
-            let burst_used = usage.rested_at.saturating_sub(now) / seconds_per_message;
+            let burst_used = usage.rested_at.since(now) / ms_per_message;
             let burst_allowed = if is_notice(envelope) { burst / 2 } else { burst / 5 * 4 };
             if burst_used >= burst_allowed {
                 return false;
@@ -100,7 +100,7 @@ impl Quota {
 
         usage.messages += 1;
         usage.notices += u32::from(is_notice(envelope));
-        usage.rested_at = usage.rested_at.max(now) + seconds_per_message;
+        usage.rested_at = usage.rested_at.max(now).plus(ms_per_message);
         true
     }
 
@@ -147,11 +147,11 @@ impl Usage {
 }
 
 impl Service {
-    /// How many messages the service takes at once, and the seconds in which it takes one more.
+    /// How many messages the service takes at once, and the milliseconds until it takes one more.
     fn pace(self) -> (u64, u64) {
         match self {
-            Service::NtfySh => (5, 60),
-            Service::Mail => (60, 10),
+            Service::NtfySh => (5, 60_000),
+            Service::Mail => (60, 10_000),
         }
     }
 
@@ -209,7 +209,7 @@ mod tests {
     /// Offers a message so many seconds after the first midnight.
     fn offer(quota: &mut Quota, seconds: u64, envelope: &Envelope) -> bool {
         quota.advance_to(Timestamp::from_secs(seconds));
-        quota.take(seconds, envelope)
+        quota.take(Monotonic::from_secs(seconds), envelope)
     }
 
     /// Thirteen boards that fail every quarter of an hour, until noon. Returns the messages sent.
@@ -287,6 +287,6 @@ mod tests {
     #[test]
     fn friends_have_no_quota() {
         let mut quota = Quota::default();
-        assert!((0..300).all(|board| quota.take(0, &alarm(board, 0))));
+        assert!((0..300).all(|board| quota.take(Monotonic::from_secs(0), &alarm(board, 0))));
     }
 }

@@ -8,14 +8,15 @@
 
 use std::collections::BTreeMap;
 
+use hypernode_core::types::clock::Monotonic;
 use hypernode_core::types::contact::Contact;
 
 /// How long the uplink must have worked. A node without any connection dials four times a minute.
-const STEADY_AFTER_SECONDS: u64 = 45;
-/// Seconds between two tries to connect to one server.
-const PROBE_INTERVAL_SECONDS: u64 = 10;
+const STEADY_AFTER_MS: u64 = 45_000;
+/// The time between two tries to connect to one server.
+const PROBE_INTERVAL_MS: u64 = 10_000;
 /// Probes older than this are forgotten, since the uplink may have been down meanwhile.
-const PROBE_EXPIRY_SECONDS: u64 = 30;
+const PROBE_EXPIRY_MS: u64 = 30_000;
 
 /// The latest connection probes, by the host of the webhook. The key `None` stands for the mail
 /// server.
@@ -24,9 +25,9 @@ pub(crate) struct Uplink(BTreeMap<Option<String>, Probes>);
 
 #[derive(Debug, Clone, Copy)]
 struct Probes {
-    last_at: u64,
+    last_at: Monotonic,
     /// When the current run of successful probes began. `None` if the last probe failed.
-    up_since: Option<u64>,
+    up_since: Option<Monotonic>,
 }
 
 impl Uplink {
@@ -34,16 +35,16 @@ impl Uplink {
     /// probe is due.
     pub(crate) fn is_steady(
         &mut self,
-        now: u64,
+        now: Monotonic,
         to: &Contact,
         connect: impl FnOnce() -> bool,
     ) -> bool {
         self.0.retain(|_, tries| {
-            (tries.last_at..=tries.last_at + PROBE_EXPIRY_SECONDS).contains(&now)
+            (tries.last_at..=tries.last_at.plus(PROBE_EXPIRY_MS)).contains(&now)
         });
         let server = to.web_host().map(str::to_owned);
         let tries = match self.0.get(&server) {
-            Some(tries) if now < tries.last_at + PROBE_INTERVAL_SECONDS => *tries,
+            Some(tries) if now < tries.last_at.plus(PROBE_INTERVAL_MS) => *tries,
             before => {
                 let since = before.and_then(|tries| tries.up_since).unwrap_or(now);
                 let is_up = connect();
@@ -51,7 +52,7 @@ impl Uplink {
             }
         };
         self.0.insert(server, tries);
-        tries.up_since.is_some_and(|since| tries.last_at >= since + STEADY_AFTER_SECONDS)
+        tries.up_since.is_some_and(|since| tries.last_at >= since.plus(STEADY_AFTER_MS))
     }
 }
 
@@ -63,7 +64,9 @@ mod tests {
     /// `works` says so.
     fn sent_at(looks: impl IntoIterator<Item = u64>, works: impl Fn(u64) -> bool) -> Option<u64> {
         let (mut line, to) = (Uplink::default(), "https://ntfy.example.org/anna".parse().unwrap());
-        looks.into_iter().find(|now| line.is_steady(*now, &to, || works(*now)))
+        looks
+            .into_iter()
+            .find(|now| line.is_steady(Monotonic::from_secs(*now), &to, || works(*now)))
     }
 
     #[test]

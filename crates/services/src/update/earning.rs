@@ -11,6 +11,7 @@
 //!
 //! This file has no IO. `trial.rs` decides how long to wait for the answer.
 
+use hypernode_core::types::clock::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -24,7 +25,7 @@ const WAITS_AFTER_RESTART: &str = "vote_ahead";
 /// What a node's status says about its earnings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct EarningReport {
-    time_ms: u64,
+    time: Timestamp,
     round: u64,
     round_ms: u64,
     registration: Registration,
@@ -79,7 +80,8 @@ pub struct EarningCheck {
     /// The version has run without a break since this round began. Earlier rounds are not counted.
     first_round: u64,
     /// The node's time at the last look, or `None` before the first.
-    seen_at_ms: Option<u64>,
+    #[serde(rename = "seen_at_ms")]
+    seen_at: Option<Timestamp>,
     earned_rounds: u64,
     missed_rounds: u64,
     /// Whether the board has earned in a round in which it did not forge.
@@ -94,7 +96,7 @@ impl EarningReport {
         let reasons = status["reasons"].as_array().map_or(&[][..], Vec::as_slice);
 
         Some(EarningReport {
-            time_ms: status["time"].as_u64()?,
+            time: Timestamp(status["time"].as_u64()?),
             round: status["round"].as_u64()?,
             round_ms: status["round_ms"].as_u64()?,
             registration: Registration::read(&holder["registration"]),
@@ -137,10 +139,9 @@ impl EarningCheck {
     pub(super) fn record(&mut self, report: &EarningReport, is_cut_off: bool, every_ms: u64) {
         // A shorter break costs no round: the node sends its heartbeat before or after it.
         let longest_gap_ms = every_ms + self.round_ms / 4;
-        let has_run_on = self
-            .seen_at_ms
-            .is_some_and(|seen_at| seen_at.abs_diff(report.time_ms) <= longest_gap_ms);
-        self.seen_at_ms = Some(report.time_ms);
+        let has_run_on =
+            self.seen_at.is_some_and(|seen_at| seen_at.0.abs_diff(report.time.0) <= longest_gap_ms);
+        self.seen_at = Some(report.time);
         if !has_run_on || is_cut_off || report.is_waiting_after_restart {
             self.first_round = self.first_round.max(report.round.saturating_add(1));
         }

@@ -35,7 +35,7 @@ pub(super) fn concerns_owner(code: &str, holder: &HolderStatus, own: &PublicKey)
 }
 
 /// For how long a condition must last because a neighbour's short outage can cause it.
-pub(super) fn patience_seconds(event: Event, code: &str, round_seconds: u64) -> u64 {
+pub(super) fn patience_ms(event: Event, code: &str, round_seconds: u64) -> u64 {
     let rounds = if event == Event::CutOff {
         // If the fault is ours, the watchers write within minutes.
         1
@@ -44,7 +44,7 @@ pub(super) fn patience_seconds(event: Event, code: &str, round_seconds: u64) -> 
     } else {
         0
     };
-    rounds * round_seconds
+    rounds * round_seconds * 1000
 }
 
 /// Whether the node's last turns have all failed although it ran. `turns` has the oldest first.

@@ -5,6 +5,7 @@
 //! `crates/core/src/homes/delegation.rs` explains how the node asks the readers.
 
 use hypernode_core::homes::alert_limits::RETRY_MS;
+use hypernode_core::types::clock::Monotonic;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::message::delegation::DelegatedAlert;
@@ -45,13 +46,13 @@ struct Waiting {
     #[serde(skip)]
     pause_seconds: u64,
     #[serde(skip)]
-    next_attempt_at: u64,
+    next_attempt_at: Monotonic,
 }
 
 /// What a poll has shown about who can reach our owner.
 pub(super) struct Situation<'a> {
-    /// Seconds since the service has started.
-    pub now: u64,
+    /// The time since the service has started.
+    pub now: Monotonic,
     pub facts: &'a PollFindings,
     pub delegation: &'a DelegationDocument,
     /// The contacts at which our own attempts keep failing.
@@ -110,7 +111,7 @@ impl Delegated {
             other_contacts: contacts.iter().filter(|other| *other != contact).cloned().collect(),
             is_asking: false,
             pause_seconds: 0,
-            next_attempt_at: 0,
+            next_attempt_at: Monotonic(0),
         });
         true
     }
@@ -159,7 +160,7 @@ impl Delegated {
 
     /// Begins the attempts that are due: one for a notice, and one for any other alert. The alarms of
     /// the `doubted` conditions wait.
-    pub(super) fn begin_attempts(&mut self, now: u64, doubted: &[String]) {
+    pub(super) fn begin_attempts(&mut self, now: Monotonic, doubted: &[String]) {
         for is_notice in [false, true] {
             let mut of_kind: Vec<&mut Waiting> = self
                 .0
@@ -177,7 +178,7 @@ impl Delegated {
 }
 
 impl Waiting {
-    fn is_due(&self, now: u64, doubted: &[String]) -> bool {
+    fn is_due(&self, now: Monotonic, doubted: &[String]) -> bool {
         let is_doubted = self.condition.as_ref().is_some_and(|key| doubted.contains(key));
         now >= self.next_attempt_at && !is_doubted
     }
@@ -206,6 +207,6 @@ impl Waiting {
         // All boards see a notice with the same seal, and must not ask again at the same moment.
         let spread = hash("pause", &[self.alert.contact.as_str().as_bytes()]).leading_u64();
         let extra_seconds = spread % (self.pause_seconds / 2);
-        self.next_attempt_at = situation.now + self.pause_seconds + extra_seconds;
+        self.next_attempt_at = situation.now.plus((self.pause_seconds + extra_seconds) * 1000);
     }
 }

@@ -6,7 +6,7 @@
 use std::path::Path;
 
 use hypernode_cli_support::error::CommandError;
-use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::clock::{Monotonic, Timestamp};
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::message::delegation::DelegationCall;
@@ -16,7 +16,7 @@ use hypernode_node::api_types::{DelegationDocument, OwnerDocument, SentNotice, W
 use super::condition::PollFindings;
 use super::delegated::Situation;
 use super::fixed_texts;
-use super::memory::{FALLBACK_SILENT_SECONDS, Memory};
+use super::memory::{FALLBACK_SILENT_MS, Memory};
 use super::poller::PollRequest;
 use super::rest::Rest;
 use crate::alerts::message::{Envelope, OwnerMessage, Source};
@@ -87,7 +87,7 @@ impl Dispatcher {
     }
 
     /// Whether polls may be rare.
-    pub fn is_resting(&self, now: u64) -> bool {
+    pub fn is_resting(&self, now: Monotonic) -> bool {
         self.rest.is_on(now)
     }
 
@@ -97,7 +97,7 @@ impl Dispatcher {
     }
 
     /// What the next poll tells the node.
-    pub fn prepare_poll(&mut self, now: u64) -> PollRequest {
+    pub fn prepare_poll(&mut self, now: Monotonic) -> PollRequest {
         self.being_reported.as_watcher.append(&mut self.unreported.as_watcher);
         self.being_reported.delegated.append(&mut self.unreported.delegated);
 
@@ -129,7 +129,7 @@ impl Dispatcher {
     }
 
     /// Queues the messages that are due after a poll, and returns the new ones for our own owner.
-    pub fn handle_findings(&mut self, now: u64, facts: &PollFindings) -> Vec<OwnerMessage> {
+    pub fn handle_findings(&mut self, now: Monotonic, facts: &PollFindings) -> Vec<OwnerMessage> {
         let has_new_contacts = self.memory.update_owner(facts);
         if has_new_contacts {
             self.memory.outbox.has_no_contact = false;
@@ -145,7 +145,7 @@ impl Dispatcher {
         let mut messages = Vec::new();
         // A fallback speaks only to an owner who has set a contact.
         let has_contact = !self.memory.owner.contacts.is_empty();
-        if !self.is_fallback || (has_contact && now >= FALLBACK_SILENT_SECONDS) {
+        if !self.is_fallback || (has_contact && now >= Monotonic(FALLBACK_SILENT_MS)) {
             messages = self.memory.queue_alerts_for_changes(now, facts);
             if let Some(delegation) = &facts.delegation {
                 self.delegate(now, facts, delegation);
@@ -167,7 +167,7 @@ impl Dispatcher {
     /// Notes how an attempt has ended. Returns the tickets of the monitors' alerts that this decides.
     pub fn finish_attempt(
         &mut self,
-        now: u64,
+        now: Monotonic,
         time: Timestamp,
         attempt: Attempt,
     ) -> Vec<(u64, Delivery)> {
@@ -194,7 +194,7 @@ impl Dispatcher {
     }
 
     /// Queues a message of the node for the contact that it names, and for its owner's second one.
-    pub(super) fn offer(&mut self, now: u64, mut envelope: Envelope) -> bool {
+    pub(super) fn offer(&mut self, now: Monotonic, mut envelope: Envelope) -> bool {
         let Some(queue) = &mut self.queue else { return false };
 
         let mut contacts = Vec::from_iter(envelope.contact.clone());
@@ -212,7 +212,7 @@ impl Dispatcher {
         self.memory.copies.offer(now, queue, envelope, &contacts)
     }
 
-    fn update_queue(&mut self, now: u64, facts: &PollFindings, has_new_contacts: bool) {
+    fn update_queue(&mut self, now: Monotonic, facts: &PollFindings, has_new_contacts: bool) {
         let Some(queue) = &mut self.queue else { return };
 
         let back_at = facts.own_outages().last().map(|outage| outage.to);
@@ -230,7 +230,7 @@ impl Dispatcher {
     }
 
     /// Does what the node asks of us as a watcher, and what boards have delegated to us as a reader.
-    fn write_to_other_owners(&mut self, now: u64, facts: &PollFindings) {
+    fn write_to_other_owners(&mut self, now: Monotonic, facts: &PollFindings) {
         for envelope in self.memory.notice_timer.due(now, facts) {
             let mut sent = self.unreported.as_watcher.iter();
             if !sent.any(|sent| Source::Notice(sent.public_key, sent.event) == envelope.source) {
@@ -250,7 +250,7 @@ impl Dispatcher {
     }
 
     /// Hands to the readers what this board cannot send.
-    fn delegate(&mut self, now: u64, facts: &PollFindings, delegation: &DelegationDocument) {
+    fn delegate(&mut self, now: Monotonic, facts: &PollFindings, delegation: &DelegationDocument) {
         let Some(queue) = &self.queue else { return };
 
         // While we are cut off, our own failures say nothing about the contact.
@@ -259,7 +259,7 @@ impl Dispatcher {
         self.memory.delegate(&Situation { now, facts, delegation, failing });
     }
 
-    fn notify_own_owner(&mut self, now: u64, time: Timestamp) {
+    fn notify_own_owner(&mut self, now: Monotonic, time: Timestamp) {
         let Memory { outbox, owner, muted_until, copies, doubted, .. } = &mut self.memory;
         let is_muted = muted_until.is_some_and(|until| time < until);
 

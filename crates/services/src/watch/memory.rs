@@ -12,7 +12,7 @@ use hypernode_core::contract::status::Duty;
 use hypernode_core::homes::line::VerdictKind;
 use hypernode_core::report::reasons::ReasonKind;
 use hypernode_core::report::turns::{PastTurn, TurnOutcome};
-use hypernode_core::types::clock::{Round, Slot, Timestamp};
+use hypernode_core::types::clock::{DAY_MS, Monotonic, Round, Slot, Timestamp};
 use hypernode_core::types::contact::Contact;
 use hypernode_node::api_types::OwnerDocument;
 use hypernode_node::disk::json_file;
@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use super::condition::{Condition, PollFindings};
 use super::delegated::{Delegated, Situation};
-use super::outages::{Aftermath, CAUSE_WAIT_SECONDS, NoticeTimer, OwnOutages};
+use super::outages::{Aftermath, CAUSE_WAIT_MS, NoticeTimer, OwnOutages};
 use super::{coin, switch_off};
 use crate::alerts::copies::Copies;
 use crate::alerts::message::{Event, OwnerMessage};
@@ -29,21 +29,21 @@ use crate::alerts::outbox::Outbox;
 use crate::alerts::quota::Quota;
 use crate::alerts::wording::{Board, PastOutage, Wording, own_test_text, test_text};
 
-/// Problems that may end by themselves are reported only after this many seconds.
-pub(super) const ALERT_GRACE_SECONDS: u64 = 120;
+/// Problems that may end by themselves are reported only after this time.
+pub(super) const ALERT_GRACE_MS: u64 = 120_000;
 /// Being cut off is reported only if no member's absence has explained it by then. One that was
 /// switched off is away after six minutes.
-const CUT_OFF_GRACE_SECONDS: u64 = 480;
+const CUT_OFF_GRACE_MS: u64 = 8 * 60_000;
 /// A hint that often comes and goes, such as one about ports, is reported after this time.
-const UNSTEADY_GRACE_SECONDS: u64 = 3_600;
+const UNSTEADY_GRACE_MS: u64 = 60 * 60_000;
 /// Such a hint is reported again only if it has been gone for this long.
-const UNSTEADY_MEMORY_SECONDS: u64 = 24 * 3_600;
+const UNSTEADY_MEMORY_MS: u64 = DAY_MS;
 /// For this long, a fallback reports nothing about its own node. The owner's service may only be
 /// restarting, and would say the same.
-pub(super) const FALLBACK_SILENT_SECONDS: u64 = 60;
+pub(super) const FALLBACK_SILENT_MS: u64 = 60_000;
 /// A test that was sent longer ago than this is not passed on. A fallback may start with the first
 /// contact, and a test that follows at once must outlast the time in which it is silent.
-const TEST_AGE_MS_MAX: u64 = (FALLBACK_SILENT_SECONDS + 120) * 1000;
+const TEST_AGE_MS_MAX: u64 = FALLBACK_SILENT_MS + 120_000;
 /// The largest state file in bytes, which is enough for thousands of offline members.
 const FILE_BYTES_MAX: u64 = 8 << 20;
 /// Every state file starts with this text. A file that does not is never overwritten.
@@ -65,12 +65,12 @@ pub(crate) struct Memory {
     pub(super) was_lost: bool,
     /// The conditions that have been reported and still hold, by event and subject.
     said: BTreeMap<String, Condition>,
-    /// When each current condition was first seen, in seconds since the service has started.
+    /// When each current condition was first seen.
     #[serde(skip)]
-    lasting: BTreeMap<String, u64>,
+    lasting: BTreeMap<String, Monotonic>,
     /// Since when each reported condition has been over, while its all-clear waits.
     #[serde(skip)]
-    ending: BTreeMap<String, u64>,
+    ending: BTreeMap<String, Monotonic>,
     #[serde(skip)]
     aftermath: Aftermath,
     /// The reported conditions whose alarms must wait, if they have not been sent yet.
@@ -167,10 +167,10 @@ impl Memory {
     }
 
     /// Compares a poll with what has been reported. Queues a message for each change, and returns
-    /// those messages. `now` is in seconds since the service has started.
+    /// those messages.
     pub(crate) fn queue_alerts_for_changes(
         &mut self,
-        now: u64,
+        now: Monotonic,
         facts: &PollFindings,
     ) -> Vec<OwnerMessage> {
         self.aftermath.update(now, facts);
@@ -213,7 +213,7 @@ impl Memory {
     }
 
     /// Queues an alarm for each condition that has lasted long enough and is news to the owner.
-    fn queue_alarms(&mut self, now: u64, facts: &PollFindings) -> Vec<OwnerMessage> {
+    fn queue_alarms(&mut self, now: Monotonic, facts: &PollFindings) -> Vec<OwnerMessage> {
         let before = std::mem::take(&mut self.lasting);
         let mut messages = Vec::new();
         // The alarm about a voided restart names the repair. A second one, about the halt that comes
@@ -228,16 +228,15 @@ impl Memory {
             self.lasting.insert(key.clone(), begun);
 
             let grace = if event == Event::CutOff {
-                CUT_OFF_GRACE_SECONDS
+                CUT_OFF_GRACE_MS
             } else if condition.is_unsteady() {
-                UNSTEADY_GRACE_SECONDS
+                UNSTEADY_GRACE_MS
             } else {
-                ALERT_GRACE_SECONDS
+                ALERT_GRACE_MS
             };
-            let patience =
-                coin::patience_seconds(event, condition.code(), facts.coin_round_seconds);
+            let patience = coin::patience_ms(event, condition.code(), facts.coin_round_seconds);
             let grace = grace.max(patience);
-            let is_due = condition.is_certain || now >= begun + grace;
+            let is_due = condition.is_certain || now >= begun.plus(grace);
 
             // A condition gets no alarm if another alarm covers it.
             let is_symptom = (event == Event::SealLate && self.has_said(Event::SealLate))
@@ -258,8 +257,8 @@ impl Memory {
             if condition.subject.as_deref() == Some("node") && facts.is_node_stopped {
                 condition.except.clone_from(&self.owner.watched_contacts);
             }
-            let since =
-                *condition.since.get_or_insert((facts.time.0 / 1000).saturating_sub(now - begun));
+            let first_seen = Timestamp(facts.time.0.saturating_sub(now.since(begun)));
+            let since = *condition.since.get_or_insert(first_seen.0 / 1000);
             let message = condition.message(since);
             self.outbox.push(Some(&key), message.clone(), &condition.except);
             self.said.insert(key, condition);
@@ -269,7 +268,7 @@ impl Memory {
     }
 
     /// Queues an all-clear for each reported condition that is over, and forgets the condition.
-    fn queue_all_clears(&mut self, now: u64, facts: &PollFindings) -> Vec<OwnerMessage> {
+    fn queue_all_clears(&mut self, now: Monotonic, facts: &PollFindings) -> Vec<OwnerMessage> {
         let before = std::mem::take(&mut self.ending);
         let mut messages = Vec::new();
 
@@ -295,7 +294,7 @@ impl Memory {
                 || (condition.event == Event::SealLate && similar.count() > 1);
 
             let ended_at = before.get(&key).copied().unwrap_or(now);
-            let to = Timestamp(facts.time.0.saturating_sub(1000 * (now - ended_at)));
+            let to = Timestamp(facts.time.0.saturating_sub(now.since(ended_at)));
             let from = condition.since.map_or(to, Timestamp::from_secs).min(to);
             let member = if condition.event == Event::MemberAway {
                 condition.subject.as_ref()
@@ -310,8 +309,8 @@ impl Memory {
             // The condition is kept for now if a member has yet to say why it was away, if it is of a
             // kind that often comes back, or if we do not know yet whether its alarm has arrived.
             let awaits_cause =
-                member.is_some() && outage.is_none() && now < ended_at + CAUSE_WAIT_SECONDS;
-            let may_return = condition.is_unsteady() && now < ended_at + UNSTEADY_MEMORY_SECONDS;
+                member.is_some() && outage.is_none() && now < ended_at.plus(CAUSE_WAIT_MS);
+            let may_return = condition.is_unsteady() && now < ended_at.plus(UNSTEADY_MEMORY_MS);
             if (awaits_cause && !is_silent) || may_return || self.outbox.is_sending(&key) {
                 self.doubted.push(key.clone());
                 self.ending.insert(key, ended_at);
@@ -360,15 +359,14 @@ impl Memory {
 
     /// Whether an outage, our own clock or an old part of the chain may be the only cause of a
     /// condition.
-    fn is_doubted(&self, now: u64, condition: &Condition, facts: &PollFindings) -> bool {
+    fn is_doubted(&self, now: Monotonic, condition: &Condition, facts: &PollFindings) -> bool {
         let is_from_chain = condition.is_notice() || condition.event == Event::DecisionOpen;
         if is_from_chain && facts.is_behind {
             return true;
         }
 
         (condition.event == Event::MemberAway && !facts.can_judge_others())
-            || (condition.event == Event::CutOff
-                && facts.was_home_out_within(CUT_OFF_GRACE_SECONDS * 1000))
+            || (condition.event == Event::CutOff && facts.was_home_out_within(CUT_OFF_GRACE_MS))
             || (condition.needs_members() && facts.is_clock_wrong())
             || self.aftermath.explains(now, condition)
     }
@@ -572,33 +570,50 @@ mod tests {
         let file = folder.path().join("memory");
         let mut memory = Memory::read(Some(&file)).expect("there is none yet");
         assert_eq!(
-            events(&memory.queue_alerts_for_changes(100, &poll(true, false))),
+            events(&memory.queue_alerts_for_changes(Monotonic::from_secs(100), &poll(true, false))),
             [Event::MemberAway]
         );
-        assert_eq!(memory.queue_alerts_for_changes(105, &poll(true, false)), []);
+        assert_eq!(
+            memory.queue_alerts_for_changes(Monotonic::from_secs(105), &poll(true, false)),
+            []
+        );
         memory.write();
         let mut memory = Memory::read(Some(&file)).expect("it was written");
-        assert_eq!(memory.queue_alerts_for_changes(110, &poll(true, false)), []);
         assert_eq!(
-            memory.queue_alerts_for_changes(115, &poll(false, false)),
+            memory.queue_alerts_for_changes(Monotonic::from_secs(110), &poll(true, false)),
+            []
+        );
+        assert_eq!(
+            memory.queue_alerts_for_changes(Monotonic::from_secs(115), &poll(false, false)),
             [],
             "the node has just started"
         );
-        assert_eq!(memory.queue_alerts_for_changes(120, &poll(false, true)), [], "ben may say why");
         assert_eq!(
-            events(&memory.queue_alerts_for_changes(150, &poll(false, true))),
+            memory.queue_alerts_for_changes(Monotonic::from_secs(120), &poll(false, true)),
+            [],
+            "ben may say why"
+        );
+        assert_eq!(
+            events(&memory.queue_alerts_for_changes(Monotonic::from_secs(150), &poll(false, true))),
             [Event::MemberBack]
         );
-        assert_eq!(memory.queue_alerts_for_changes(155, &poll(false, true)), []);
+        assert_eq!(
+            memory.queue_alerts_for_changes(Monotonic::from_secs(155), &poll(false, true)),
+            []
+        );
     }
 
     #[test]
     fn member_that_was_dropped_is_not_called_back() {
         let mut memory = Memory::default();
-        memory.queue_alerts_for_changes(100, &poll(true, false));
+        memory.queue_alerts_for_changes(Monotonic::from_secs(100), &poll(true, false));
         let dropped = PollFindings { members: Vec::new(), ..poll(false, false) };
-        assert_eq!(memory.queue_alerts_for_changes(105, &dropped), []);
-        assert_eq!(memory.queue_alerts_for_changes(110, &poll(false, true)), [], "it is forgotten");
+        assert_eq!(memory.queue_alerts_for_changes(Monotonic::from_secs(105), &dropped), []);
+        assert_eq!(
+            memory.queue_alerts_for_changes(Monotonic::from_secs(110), &poll(false, true)),
+            [],
+            "it is forgotten"
+        );
     }
 
     #[test]
@@ -607,20 +622,31 @@ mod tests {
         let trouble = Condition { event: Event::SealLate, is_certain: false, ..away_condition() };
         facts.conditions.push(trouble);
         let mut memory = Memory::default();
-        assert_eq!(memory.queue_alerts_for_changes(100, &facts), []);
-        assert_eq!(memory.queue_alerts_for_changes(105, &poll(false, true)), []);
-        assert_eq!(memory.queue_alerts_for_changes(110, &facts), []);
+        assert_eq!(memory.queue_alerts_for_changes(Monotonic::from_secs(100), &facts), []);
         assert_eq!(
-            memory.queue_alerts_for_changes(110 + ALERT_GRACE_SECONDS - 1, &facts),
+            memory.queue_alerts_for_changes(Monotonic::from_secs(105), &poll(false, true)),
+            []
+        );
+        assert_eq!(memory.queue_alerts_for_changes(Monotonic::from_secs(110), &facts), []);
+        assert_eq!(
+            memory.queue_alerts_for_changes(
+                Monotonic::from_secs(110).plus(ALERT_GRACE_MS - 1_000),
+                &facts
+            ),
             [],
             "it counts from the last time on"
         );
         assert_eq!(
-            events(&memory.queue_alerts_for_changes(110 + ALERT_GRACE_SECONDS, &facts)),
+            events(
+                &memory.queue_alerts_for_changes(
+                    Monotonic::from_secs(110).plus(ALERT_GRACE_MS),
+                    &facts
+                )
+            ),
             [Event::SealLate]
         );
         assert_eq!(
-            events(&memory.queue_alerts_for_changes(500, &poll(false, true))),
+            events(&memory.queue_alerts_for_changes(Monotonic::from_secs(500), &poll(false, true))),
             [Event::Over]
         );
     }
@@ -639,7 +665,8 @@ mod tests {
             ..poll(false, true)
         };
         let mut memory = Memory::default();
-        let mut said = |facts| events(&memory.queue_alerts_for_changes(100, &facts));
+        let mut said =
+            |facts| events(&memory.queue_alerts_for_changes(Monotonic::from_secs(100), &facts));
         assert_eq!(said(facts(Event::Trouble, "quorum_thin")), [Event::Trouble]);
         let restarted = PollFindings { is_public: true, ..poll(false, true) };
         assert_eq!(said(restarted), []);
@@ -651,13 +678,13 @@ mod tests {
     #[test]
     fn closed_port_is_told_once_although_its_hint_comes_and_goes() {
         let mut memory = Memory::default();
-        let told_at = (0..3 * UNSTEADY_MEMORY_SECONDS).step_by(600).filter(|now| {
+        let told_at = (0..3 * UNSTEADY_MEMORY_MS / 1000).step_by(600).filter(|now| {
             let mut facts = poll(false, true);
             let hint = Condition::new(Event::Trouble, Some("port_closed".into()), String::new());
             facts.conditions.extend((*now < 50_000 && now % 9_000 < 6_000).then_some(hint));
-            !memory.queue_alerts_for_changes(*now, &facts).is_empty()
+            !memory.queue_alerts_for_changes(Monotonic::from_secs(*now), &facts).is_empty()
         });
-        assert_eq!(Vec::from_iter(told_at), [UNSTEADY_GRACE_SECONDS]);
+        assert_eq!(Vec::from_iter(told_at), [UNSTEADY_GRACE_MS / 1000]);
     }
 
     fn away_condition() -> Condition {
@@ -669,23 +696,26 @@ mod tests {
         let late = Condition { event: Event::SealLate, ..away_condition() };
         let mut memory = Memory::default();
         memory.queue_alerts_for_changes(
-            100,
+            Monotonic::from_secs(100),
             &PollFindings { conditions: vec![late], ..poll(false, true) },
         );
         let reasons = vec![(Event::SealLate, "no_blocks".to_owned())];
         assert_eq!(
-            memory.queue_alerts_for_changes(105, &PollFindings { reasons, ..poll(false, true) }),
+            memory.queue_alerts_for_changes(
+                Monotonic::from_secs(105),
+                &PollFindings { reasons, ..poll(false, true) }
+            ),
             []
         );
         assert_eq!(
             memory.queue_alerts_for_changes(
-                110,
+                Monotonic::from_secs(110),
                 &PollFindings { is_starting_or_syncing: true, ..poll(false, true) }
             ),
             []
         );
         assert_eq!(
-            events(&memory.queue_alerts_for_changes(115, &poll(false, true))),
+            events(&memory.queue_alerts_for_changes(Monotonic::from_secs(115), &poll(false, true))),
             [Event::Over]
         );
     }
@@ -725,7 +755,7 @@ mod tests {
             facts.reasons.push((event, code.to_owned()));
         }
         assert_eq!(
-            events(&Memory::default().queue_alerts_for_changes(100, &facts)),
+            events(&Memory::default().queue_alerts_for_changes(Monotonic::from_secs(100), &facts)),
             [Event::Clock]
         );
     }

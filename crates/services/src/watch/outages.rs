@@ -12,7 +12,7 @@
 use std::collections::BTreeMap;
 
 use hypernode_core::homes::line::VerdictKind;
-use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::clock::{Monotonic, Timestamp};
 use hypernode_core::types::watch::Occasion;
 use hypernode_node::api_types::{NoticeDocument, OwnerDocument};
 use serde::{Deserialize, Serialize};
@@ -22,22 +22,22 @@ use crate::alerts::message::{Envelope, Event, OwnerMessage, Source};
 use crate::alerts::wording::{Board, PastOutage, Wording, test_text};
 
 /// How long an all-clear waits for the member to say why it was away.
-pub(super) const CAUSE_WAIT_SECONDS: u64 = 30;
+pub(super) const CAUSE_WAIT_MS: u64 = 30_000;
 /// The least time for which a watcher holds an alarm. The node asks each watcher a minute after the
 /// one before. If they only waited for [`ALARM_AFTER_MS`], two would write at once.
-const NOTICE_HOLD_SECONDS_MIN: u64 = 55;
+const NOTICE_HOLD_MS_MIN: u64 = 55_000;
 /// The longest such time. It matters only if the absence is dated in the future.
-const NOTICE_HOLD_SECONDS_MAX: u64 = 100;
+const NOTICE_HOLD_MS_MAX: u64 = 100_000;
 /// After reconnecting, our node has learned within this time what its watchers have written.
-const WATCHERS_NEWS_SECONDS: u64 = 60;
+const WATCHERS_NEWS_MS: u64 = 60_000;
 /// How long the report of an outage waits for a connection.
-const RECONNECT_WAIT_SECONDS: u64 = 240;
+const RECONNECT_WAIT_MS: u64 = 4 * 60_000;
 /// If no watcher has ended its alarm after this time, we do.
-const ALL_CLEAR_WAIT_SECONDS: u64 = 600;
+const ALL_CLEAR_WAIT_MS: u64 = 10 * 60_000;
 /// A service without a memory reports no outage that is older than this.
 const FIRST_REPORT_AGE_MS_MAX: u64 = 10 * 60_000;
 /// The longest that seals, slots and the clock need to recover from an outage.
-const RECOVERY_SECONDS_MAX: u64 = 300;
+const RECOVERY_MS_MAX: u64 = 5 * 60_000;
 
 /// Holds back the messages that the node wants sent as a watcher, until they are due.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -45,14 +45,14 @@ const RECOVERY_SECONDS_MAX: u64 = 300;
 pub(super) struct NoticeTimer {
     /// Since when the node has asked for each message without a break.
     #[serde(skip)]
-    asked_since: Vec<(Source, u64)>,
+    asked_since: Vec<(Source, Monotonic)>,
     /// When the latest absence of each watched member began. A stranger does not tell us later.
-    away_since: BTreeMap<String, u64>,
+    away_since: BTreeMap<String, Timestamp>,
 }
 
 impl NoticeTimer {
     /// The messages to send now. The node asks for each until it is reported as sent.
-    pub(super) fn due(&mut self, now: u64, facts: &PollFindings) -> Vec<Envelope> {
+    pub(super) fn due(&mut self, now: Monotonic, facts: &PollFindings) -> Vec<Envelope> {
         let before = std::mem::take(&mut self.asked_since);
         self.away_since
             .retain(|member, _| !facts.node_answered || facts.find_owner(member).is_some());
@@ -67,11 +67,11 @@ impl NoticeTimer {
             let since = asked_before.map_or(now, |(_, since)| *since);
             self.asked_since.push((source, since));
             if notice.event == Occasion::Away {
-                self.away_since.insert(notice.member.clone(), notice.at.0);
+                self.away_since.insert(notice.member.clone(), notice.at);
             }
 
-            let away_since = self.away_since.get(&notice.member).copied().map(Timestamp);
-            if let Some(text) = text_if_due(notice, now - since, away_since, facts) {
+            let away_since = self.away_since.get(&notice.member).copied();
+            if let Some(text) = text_if_due(notice, now.since(since), away_since, facts) {
                 due.push(Envelope::from_notice(notice, text));
             }
         }
@@ -81,7 +81,7 @@ impl NoticeTimer {
 
 fn text_if_due(
     notice: &NoticeDocument,
-    waited: u64,
+    waited_ms: u64,
     away_since: Option<Timestamp>,
     facts: &PollFindings,
 ) -> Option<String> {
@@ -92,8 +92,8 @@ fn text_if_due(
         Occasion::Test => Some(test_text(owner.title(&notice.member))),
         Occasion::Away => {
             let has_lasted = facts.time.since(notice.at) >= ALARM_AFTER_MS;
-            let hold = if has_lasted { NOTICE_HOLD_SECONDS_MIN } else { NOTICE_HOLD_SECONDS_MAX };
-            let is_due = facts.can_judge_others() && (notice.switched_off || waited >= hold);
+            let hold = if has_lasted { NOTICE_HOLD_MS_MIN } else { NOTICE_HOLD_MS_MAX };
+            let is_due = facts.can_judge_others() && (notice.switched_off || waited_ms >= hold);
             let cause = facts.cause_of_absence(&notice.member, notice.switched_off)?;
             is_due.then(|| wording.alarm(board, notice.at, cause))
         }
@@ -101,11 +101,11 @@ fn text_if_due(
             let began_before =
                 owner.alarmed_at.unwrap_or(notice.at).0.saturating_sub(ALARM_AFTER_MS);
             let outage = facts.explain_absence(&notice.member, Timestamp(began_before));
-            if outage.is_none() && waited < CAUSE_WAIT_SECONDS {
+            if outage.is_none() && waited_ms < CAUSE_WAIT_MS {
                 return None;
             }
 
-            let to = Timestamp(facts.time.0.saturating_sub(1000 * waited)).min(notice.at);
+            let to = Timestamp(facts.time.0.saturating_sub(waited_ms)).min(notice.at);
             let from = away_since.filter(|from| *from < to && Some(*from) > owner.cleared_at);
             let outage = match (outage, from) {
                 (Some(outage), Some(from)) => {
@@ -127,16 +127,16 @@ pub(super) struct OwnOutages {
     /// alarm that we have ended. `None` before the node has first been asked.
     settled: Option<Vec<Timestamp>>,
     #[serde(skip)]
-    waiting_since: Option<u64>,
+    waiting_since: Option<Monotonic>,
     #[serde(skip)]
-    last_isolated_at: u64,
+    last_isolated_at: Monotonic,
 }
 
 impl OwnOutages {
     /// Returns the reports that are due, each with whether watchers have told the same already.
     pub(super) fn review(
         &mut self,
-        now: u64,
+        now: Monotonic,
         facts: &PollFindings,
         owner: &OwnerDocument,
     ) -> Vec<(OwnerMessage, bool)> {
@@ -172,12 +172,13 @@ impl OwnOutages {
         }
 
         // Wait for the watchers, so that the owner does not hear the same from them and from us.
-        let waited = now - *self.waiting_since.get_or_insert(now);
-        let has_heard_watchers = waited.min(now - self.last_isolated_at) >= WATCHERS_NEWS_SECONDS;
+        let waited_ms = now.since(*self.waiting_since.get_or_insert(now));
+        let has_heard_watchers =
+            waited_ms.min(now.since(self.last_isolated_at)) >= WATCHERS_NEWS_MS;
         let is_due = if has_open_alarm {
-            waited >= ALL_CLEAR_WAIT_SECONDS
+            waited_ms >= ALL_CLEAR_WAIT_MS
         } else {
-            !facts.has_watchers || has_heard_watchers || waited >= RECONNECT_WAIT_SECONDS
+            !facts.has_watchers || has_heard_watchers || waited_ms >= RECONNECT_WAIT_MS
         };
         if !is_due {
             return Vec::new();
@@ -215,32 +216,32 @@ impl OwnOutages {
 #[derive(Debug, Default)]
 pub(super) struct Aftermath {
     /// Since when too many members have been out of reach.
-    split_since: Option<u64>,
-    recovered_at: u64,
+    split_since: Option<Monotonic>,
+    recovered_at: Monotonic,
     /// Whether this home has lately been without power or internet.
     is_home_recovering: bool,
 }
 
 impl Aftermath {
-    pub(super) fn update(&mut self, now: u64, facts: &PollFindings) {
+    pub(super) fn update(&mut self, now: Monotonic, facts: &PollFindings) {
         let is_split =
             facts.isolation != IsolationLevel::None || facts.lacks_friends || !facts.node_answered;
         if is_split {
             let since = *self.split_since.get_or_insert(now);
             // A short split is soon made up for, and must not hide other troubles for long.
-            let recovery = (60 + 2 * (now - since)).min(RECOVERY_SECONDS_MAX);
-            self.recovered_at = self.recovered_at.max(now + recovery);
+            let recovery_ms = (60_000 + 2 * now.since(since)).min(RECOVERY_MS_MAX);
+            self.recovered_at = self.recovered_at.max(now.plus(recovery_ms));
         } else {
             self.split_since = None;
         }
-        self.is_home_recovering = facts.was_home_out_within(RECOVERY_SECONDS_MAX * 1000);
+        self.is_home_recovering = facts.was_home_out_within(RECOVERY_MS_MAX);
     }
 
-    pub(super) fn is_on(&self, now: u64) -> bool {
+    pub(super) fn is_on(&self, now: Monotonic) -> bool {
         self.is_home_recovering || now < self.recovered_at
     }
 
-    pub(super) fn explains(&self, now: u64, condition: &Condition) -> bool {
+    pub(super) fn explains(&self, now: Monotonic, condition: &Condition) -> bool {
         (condition.needs_members() && self.is_on(now))
             || (condition.needs_internet() && self.is_home_recovering)
     }

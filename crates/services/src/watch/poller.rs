@@ -6,7 +6,7 @@ use hypernode_cli_support::exit::Exit;
 use hypernode_cli_support::input::api::{self, ApiClient};
 use hypernode_cli_support::text::output::print_stderr;
 use hypernode_core::homes::line::LineState;
-use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::clock::{Monotonic, Timestamp};
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::watch::Occasion;
 use hypernode_node::api_types::{WatchDocument, WatchRequest};
@@ -19,10 +19,10 @@ use crate::alerts::queue::describe_failure;
 use crate::alerts::sender::Sender;
 use crate::alerts::uplink::Uplink;
 
-/// Seconds between two checks of what this machine can send.
-const SELF_CHECK_INTERVAL_SECONDS: u64 = 60;
+/// The time between two checks of what this machine can send.
+const SELF_CHECK_INTERVAL_MS: u64 = 60_000;
 /// The same during a rest, unless our owner cannot be reached. A check starts other programs.
-const RESTING_SELF_CHECK_INTERVAL_SECONDS: u64 = 3_600;
+const RESTING_SELF_CHECK_INTERVAL_MS: u64 = 60 * 60_000;
 
 /// What a poll must find out about the means by which this machine sends.
 pub trait SenderChecks {
@@ -47,13 +47,13 @@ pub struct Poller {
     isolation: IsolationLevel,
     obstacles: UnavailableChannels,
     is_owner_unreachable: bool,
-    self_checked_at: Option<u64>,
+    self_checked_at: Option<Monotonic>,
 }
 
 /// What the service knows when it begins a poll.
 pub struct PollRequest {
-    /// Seconds since the service has started.
-    pub(super) now: u64,
+    /// The time since the service has started.
+    pub(super) now: Monotonic,
     pub(super) order: WatchRequest,
     pub(super) own_contacts: Vec<Contact>,
     /// Those of them to which the readers would write for us.
@@ -152,11 +152,11 @@ impl Poller {
     fn report_obstacles(&mut self, request: &mut PollRequest, sender: &dyn SenderChecks) {
         let Some(report) = &mut request.order.sending else { return };
         let interval = if request.is_resting && !self.is_owner_unreachable {
-            RESTING_SELF_CHECK_INTERVAL_SECONDS
+            RESTING_SELF_CHECK_INTERVAL_MS
         } else {
-            SELF_CHECK_INTERVAL_SECONDS
+            SELF_CHECK_INTERVAL_MS
         };
-        if self.self_checked_at.is_none_or(|at| request.now >= at + interval) {
+        if self.self_checked_at.is_none_or(|at| request.now >= at.plus(interval)) {
             self.obstacles.mail = sender.why_unable("mailto:");
             self.obstacles.pages = sender.why_unable("https://");
             self.self_checked_at = Some(request.now);

@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use hypernode_cli_support::error::CommandError;
 use hypernode_cli_support::input::api::ApiClient;
+use hypernode_core::types::clock::Monotonic;
 use hypernode_node::host::clock::sleep;
 use smol::Timer;
 use smol::channel::{self, Receiver};
 use smol::future::FutureExt;
 
 use super::condition::PollFindings;
-use super::memory::ALERT_GRACE_SECONDS;
+use super::memory::ALERT_GRACE_MS;
 use crate::alerts::message::Event;
 
 /// The time between two polls of the node, unless the service rests.
@@ -22,14 +23,14 @@ pub const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The same during a rest. The node relies on a service for three minutes after a poll.
 const REST_SECONDS: u64 = 120;
 /// A rest begins this long after the last change, when the usual grace period is over.
-const REST_AFTER_SECONDS: u64 = ALERT_GRACE_SECONDS + 2 * POLL_INTERVAL.as_secs();
+const REST_AFTER_MS: u64 = ALERT_GRACE_MS + 2 * POLL_INTERVAL.as_secs() * 1000;
 
 /// Decides whether the service may rest.
 #[derive(Default)]
 pub(super) struct Rest {
     situation: Option<Situation>,
-    /// When that was first found, in seconds since the service has started.
-    since: u64,
+    /// When that was first found.
+    since: Monotonic,
 }
 
 /// The part of a poll that starts or ends a wait of the service.
@@ -46,7 +47,7 @@ impl Rest {
     /// Takes the findings of a poll, after which so many messages still wait to be sent.
     pub(super) fn update(
         &mut self,
-        now: u64,
+        now: Monotonic,
         facts: &PollFindings,
         waiting_messages: usize,
         is_delegating: bool,
@@ -66,8 +67,8 @@ impl Rest {
         }
     }
 
-    pub(super) fn is_on(&self, now: u64) -> bool {
-        self.situation.is_some() && now >= self.since + REST_AFTER_SECONDS
+    pub(super) fn is_on(&self, now: Monotonic) -> bool {
+        self.situation.is_some() && now >= self.since.plus(REST_AFTER_MS)
     }
 }
 
@@ -126,23 +127,23 @@ mod tests {
     #[test]
     fn new_warning_ends_the_rest_until_its_alarm_is_due_and_a_standing_one_does_not() {
         let mut rest = Rest::default();
-        rest.update(0, &on_a_coin(&[]), 0, false);
-        assert!(rest.is_on(1_000));
+        rest.update(Monotonic::from_secs(0), &on_a_coin(&[]), 0, false);
+        assert!(rest.is_on(Monotonic::from_secs(1_000)));
 
-        rest.update(1_000, &on_a_coin(&["power"]), 0, false);
-        rest.update(1_100, &on_a_coin(&["power"]), 0, false);
-        assert!(!rest.is_on(1_000 + ALERT_GRACE_SECONDS));
-        assert!(rest.is_on(1_000 + REST_AFTER_SECONDS));
+        rest.update(Monotonic::from_secs(1_000), &on_a_coin(&["power"]), 0, false);
+        rest.update(Monotonic::from_secs(1_100), &on_a_coin(&["power"]), 0, false);
+        assert!(!rest.is_on(Monotonic::from_secs(1_000).plus(ALERT_GRACE_MS)));
+        assert!(rest.is_on(Monotonic::from_secs(1_000).plus(REST_AFTER_MS)));
     }
 
     #[test]
     fn message_that_nobody_can_take_keeps_the_service_awake_only_for_a_while() {
         let mut rest = Rest::default();
-        rest.update(0, &on_a_coin(&["power"]), 0, false);
-        rest.update(500, &on_a_coin(&["power"]), 1, false);
+        rest.update(Monotonic::from_secs(0), &on_a_coin(&["power"]), 0, false);
+        rest.update(Monotonic::from_secs(500), &on_a_coin(&["power"]), 1, false);
 
-        assert!(!rest.is_on(505));
-        assert!(rest.is_on(500 + REST_AFTER_SECONDS));
+        assert!(!rest.is_on(Monotonic::from_secs(505)));
+        assert!(rest.is_on(Monotonic::from_secs(500).plus(REST_AFTER_MS)));
     }
 
     #[test]
@@ -152,8 +153,8 @@ mod tests {
             PollFindings { is_settled: false, ..on_a_coin(&[]) },
         ] {
             let mut rest = Rest::default();
-            rest.update(0, &facts, 0, false);
-            assert!(!rest.is_on(1_000_000), "{facts:?}");
+            rest.update(Monotonic::from_secs(0), &facts, 0, false);
+            assert!(!rest.is_on(Monotonic::from_secs(1_000_000)), "{facts:?}");
         }
     }
 }

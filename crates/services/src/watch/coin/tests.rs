@@ -1,7 +1,7 @@
 //! What rings the phones on a coin's network with rounds of an hour.
 
 use hypernode_core::report::health::Reason;
-use hypernode_core::types::clock::{Round, Slot};
+use hypernode_core::types::clock::{Monotonic, Round, Slot};
 use serde_json::json;
 
 use super::super::condition::PollFindings;
@@ -47,7 +47,9 @@ fn alarm_at(condition: &Condition, seconds: u64, coin_round_seconds: u64) -> Opt
         ..PollFindings::default()
     };
     let mut memory = Memory::default();
-    (0..seconds).step_by(5).find(|now| !memory.queue_alerts_for_changes(*now, &facts).is_empty())
+    (0..seconds)
+        .step_by(5)
+        .find(|now| !memory.queue_alerts_for_changes(Monotonic::from_secs(*now), &facts).is_empty())
 }
 
 #[test]
@@ -102,7 +104,10 @@ fn each_reorganisation_rings_once_and_at_once_and_has_no_all_clear() {
             ..PollFindings::default()
         };
         Vec::from_iter(
-            memory.queue_alerts_for_changes(second, &facts).into_iter().map(|it| it.text),
+            memory
+                .queue_alerts_for_changes(Monotonic::from_secs(second), &facts)
+                .into_iter()
+                .map(|it| it.text),
         )
     };
 

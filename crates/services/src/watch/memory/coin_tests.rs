@@ -1,6 +1,5 @@
 //! What a coin's holder is told of notices and of a stopped node.
 
-use hypernode_core::types::clock::DAY_MS;
 use hypernode_core::types::watch::Delivery;
 use hypernode_notices::document::NoticeText;
 
@@ -24,7 +23,7 @@ fn poll(day: u64, shows_notice: bool) -> PollFindings {
 
 /// Takes a poll, and sends one message if any may go. Returns the contacts that are left out of it.
 fn send_after(memory: &mut Memory, now: u64, facts: &PollFindings) -> Option<Vec<Contact>> {
-    memory.queue_alerts_for_changes(now, facts);
+    memory.queue_alerts_for_changes(Monotonic::from_secs(now), facts);
 
     let mut left_out = None;
     memory.outbox.offer_next(now, false, &memory.doubted, |_, except| {
@@ -53,7 +52,7 @@ fn notice_is_not_alerted_from_an_old_part_of_the_chain_or_once_it_is_withdrawn()
     assert_eq!(send_after(&mut memory, 0, &behind), None);
 
     // Its alarm waits in the outbox, as it does while the owner has muted alerts.
-    memory.queue_alerts_for_changes(0, &poll(0, true));
+    memory.queue_alerts_for_changes(Monotonic::from_secs(0), &poll(0, true));
     assert_eq!(send_after(&mut memory, 0, &poll(1, false)), None);
     assert!(send_after(&mut memory, 0, &poll(2, true)).is_some());
 }
@@ -70,5 +69,5 @@ fn stopped_node_is_left_to_the_watchers_only_for_the_contacts_that_they_reach() 
     let facts =
         PollFindings { conditions: vec![stopped], is_node_stopped: true, ..Default::default() };
     assert_eq!(send_after(&mut memory, 0, &facts), None);
-    assert_eq!(send_after(&mut memory, ALERT_GRACE_SECONDS, &facts), Some(vec![web]));
+    assert_eq!(send_after(&mut memory, ALERT_GRACE_MS / 1000, &facts), Some(vec![web]));
 }

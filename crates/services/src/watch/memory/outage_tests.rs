@@ -46,7 +46,7 @@ fn sent_by_own_board(alarm: Option<u64>, all_clear: Option<u64>, sealed_at: u64)
             ..PollFindings::default()
         };
         memory.update_owner(&facts);
-        memory.queue_alerts_for_changes(now, &facts);
+        memory.queue_alerts_for_changes(Monotonic::from_secs(now), &facts);
         memory.outbox.offer_next(now, false, &memory.doubted, |message, except| {
             sent.extend(except.is_empty().then_some(message.text));
             true
@@ -99,8 +99,17 @@ fn told_about_ben(causes: &Value, reason: Option<&str>) -> (Vec<String>, Option<
             ..PollFindings::default()
         };
         facts.add_absences(serde_json::from_str(&answer.to_string()).unwrap());
-        to_anna.extend(memory.queue_alerts_for_changes(now, &facts).into_iter().map(|it| it.text));
-        to_ben = to_ben.or(memory.notice_timer.due(now, &facts).pop().map(|it| it.message.text));
+        to_anna.extend(
+            memory
+                .queue_alerts_for_changes(Monotonic::from_secs(now), &facts)
+                .into_iter()
+                .map(|it| it.text),
+        );
+        to_ben = to_ben.or(memory
+            .notice_timer
+            .due(Monotonic::from_secs(now), &facts)
+            .pop()
+            .map(|it| it.message.text));
     }
     (to_anna, to_ben)
 }

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use hypernode_cli_support::input::api::ApiClient;
+use hypernode_core::types::clock::Monotonic;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::hash::Hash;
 use hypernode_services::alerts::message::Envelope;
@@ -113,7 +114,7 @@ impl Service {
             if result.is_ok() {
                 arrived.push(envelope.clone());
             }
-            self.dispatcher.finish_attempt(now, time, (envelope, result));
+            self.dispatcher.finish_attempt(Monotonic::from_secs(now), time, (envelope, result));
         }
 
         if self.is_poll_due(mesh, now) {
@@ -124,7 +125,7 @@ impl Service {
     }
 
     fn is_poll_due(&mut self, mesh: &Mesh, now: u64) -> bool {
-        if !self.dispatcher.is_resting(now) || self.dispatcher.must_report() {
+        if !self.dispatcher.is_resting(Monotonic::from_secs(now)) || self.dispatcher.must_report() {
             return true;
         }
 
@@ -135,7 +136,7 @@ impl Service {
     }
 
     fn poll(&mut self, mesh: &mut Mesh, means: Means, now: u64) {
-        let request = self.dispatcher.prepare_poll(now);
+        let request = self.dispatcher.prepare_poll(Monotonic::from_secs(now));
         let time = mesh.now_at(self.node).wall;
         let mut poller = self.poller.take().unwrap();
         let poll = move || (poller.poll(request, Some(&means), time), poller);
@@ -144,6 +145,6 @@ impl Service {
         let (result, poller) = if is_running { mesh.serve(self.node, poll) } else { poll() };
         self.poller = Some(poller);
         self.polled_at = now;
-        self.dispatcher.handle_findings(now, &result.unwrap().0);
+        self.dispatcher.handle_findings(Monotonic::from_secs(now), &result.unwrap().0);
     }
 }
