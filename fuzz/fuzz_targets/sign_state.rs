@@ -11,7 +11,7 @@ use hypernode::cli::maintain::sign_state::document::Document;
 use hypernode_node::disk::sign_state_file::identity::Identity;
 use hypernode_node::disk::sign_state_file::newest;
 use hypernode_node::disk::sign_state_file::page::{self, Content, FORMAT, PAGE_BYTES, PageError};
-use hypernode_core::types::clock::{Round, Slot, SealIndex};
+use hypernode_core::types::clock::{Round, SealIndex, Slot};
 use hypernode_core::types::hash::{BlockHash, Hash, hash};
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
