@@ -662,6 +662,7 @@ impl Driver {
     }
 
     /// Carries out an output that concerns the network or an API client.
+    #[warn(clippy::wildcard_enum_match_arm, reason = "a new kind must be considered here")]
     fn perform(&mut self, output: Output) {
         match output {
             Output::Send { peers, message } => {

@@ -450,6 +450,7 @@ impl Engine {
         if self.node().is_ok() { outcome } else { StepOutcome::core_failed() }
     }
 
+    #[warn(clippy::wildcard_enum_match_arm, reason = "a new kind must be considered here")]
     fn perform_output(&mut self, now: Now, output: Output, outcome: &mut StepOutcome) {
         match output {
             Output::Guard(record) => self.record_signature(now, record),

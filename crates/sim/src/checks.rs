@@ -311,6 +311,7 @@ impl InvariantChecker {
     }
 
     /// Records and checks a note of a host. Changes of its chain are checked in `checks/chain.rs`.
+    #[warn(clippy::wildcard_enum_match_arm, reason = "a new kind must be considered here")]
     pub(crate) fn on_note(&mut self, time: u64, index: usize, hosts: &[Host], note: &Note) {
         match note {
             Note::BlockRefused { point, why } => {

@@ -23,6 +23,7 @@
 //! # }
 //! ```
 
+#![warn(missing_docs, reason = "users write programs with this package")]
 #![warn(unreachable_pub)]
 
 mod coordinator;

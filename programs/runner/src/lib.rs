@@ -74,6 +74,7 @@
 //! *The switch* is the height at which a network adopts the rules of version 0.3, such as fuel.
 //! In the source, start with `space.rs`.
 
+#![warn(missing_docs, reason = "users write programs with this package")]
 #![warn(unreachable_pub)]
 
 mod accounts;

@@ -21,7 +21,7 @@ use crate::log::Snapshot;
 
 /// The line that begins a snapshot: version 1 before the switch, and version 2 after it.
 const VERSION_LINES: [&[u8; 21]; 2] = [b"hypernode snapshot 1\n", b"hypernode snapshot 2\n"];
-/// Begins the file names of confirmed snapshots, which other members rely on.
+/// Begins the file name of a snapshot until it is confirmed. Other members rely only on confirmed ones.
 const UNCONFIRMED_PREFIX: &str = "unconfirmed-";
 /// The temporary file into which we write a snapshot of our own state.
 const OWN_SNAPSHOT_TEMP_FILE: &str = "made.tmp";

@@ -16,6 +16,7 @@ use crate::types::message::past::PastQuestion;
 use crate::types::message::space::SpaceMessage;
 
 impl Node {
+    #[warn(clippy::wildcard_enum_match_arm, reason = "a new kind must be considered here")]
     pub(super) fn route(&mut self, ctx: &mut EventContext, input: Input) {
         match input {
             Input::Wake => {}

@@ -334,6 +334,7 @@ impl Rules<'_> {
     }
 
     /// The first half of `check_message`: everything but the signatures.
+    #[warn(clippy::wildcard_enum_match_arm, reason = "a new kind must be considered here")]
     pub(crate) fn check_message_content(
         &self,
         message: &Tx,

@@ -88,6 +88,7 @@ struct OutputDigest(String, u64);
 
 /// Computes the fingerprint of an output. Notes get none, since they change nothing and differ
 /// between versions.
+#[warn(clippy::wildcard_enum_match_arm, reason = "a new kind must be considered here")]
 fn digest(output: &Output) -> Option<OutputDigest> {
     let mut hasher = Hasher::new("effect");
     let (name, rest) = match output {

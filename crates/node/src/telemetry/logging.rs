@@ -225,6 +225,7 @@ fn throttle_key(note: &Note) -> Option<&'static str> {
 
 /// The log level and the text for a note of the core.
 #[allow(clippy::too_many_lines, reason = "one table with a row for each kind of note")]
+#[warn(clippy::wildcard_enum_match_arm, reason = "a new kind must be considered here")]
 pub fn note_line(note: &Note, names: Names<'_>) -> (Level, String) {
     match note {
         Note::BlockStored { point, round, slot, forger, messages } => {

@@ -281,6 +281,7 @@ impl World {
         self.checks.on_seals_lost(index, &seals);
     }
 
+    #[warn(clippy::wildcard_enum_match_arm, reason = "a new kind must be considered here")]
     fn apply_output(&mut self, index: usize, output: Output) -> Result<(), DiskError> {
         let time = self.now;
         self.trace.record_output(index, &output);
