@@ -18,11 +18,11 @@ const LOG_TARGETS_BY_PART: [(&str, &[&str]); 11] = [
     ("sync", &["hypernode/sync"]),
     ("signing", &["hypernode/signing"]),
     ("members", &["hypernode/members"]),
-    ("discovery", &["hypernode::shell::net::discovery"]),
-    ("peers", &["hypernode/peers", "hypernode::shell::net"]),
-    ("ledger", &["hypernode/ledger", "hypernode::shell::disk::ledger"]),
-    ("disk", &["hypernode/disk", "hypernode::shell::disk", "hypernode::shell::engine"]),
-    ("api", &["hypernode::shell::http", "hypernode::shell::apps"]),
+    ("discovery", &["hypernode_node::net::discovery"]),
+    ("peers", &["hypernode/peers", "hypernode_node::net"]),
+    ("ledger", &["hypernode/ledger", "hypernode_node::disk::ledger"]),
+    ("disk", &["hypernode/disk", "hypernode_node::disk", "hypernode_node::engine"]),
+    ("api", &["hypernode_node::http", "hypernode_node::apps"]),
 ];
 
 /// The general log level, and the overrides for single parts of the node.
@@ -87,5 +87,24 @@ impl fmt::Display for LogLevels {
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    #[test]
+    fn parts_name_only_modules_that_exist() {
+        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+        let targets = LOG_TARGETS_BY_PART.iter().flat_map(|(_, targets)| *targets);
+        for target in targets.filter(|target| target.contains("::")) {
+            let (package, module) = target.split_once("::").unwrap();
+            assert_eq!(package, env!("CARGO_CRATE_NAME"), "{target}");
+            let file = source.join(module.replace("::", "/")).with_extension("rs");
+            assert!(file.exists(), "{target}");
+        }
     }
 }
