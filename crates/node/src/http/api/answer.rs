@@ -23,11 +23,9 @@ pub fn ok<T: Serialize>(schema: &'static str, body: T) -> ApiResult {
 pub async fn ask_core(context: &ApiContext, request: Request) -> Result<Answer, ApiError> {
     let (sender, answer) = smol::channel::bounded(1);
     // Sending and receiving fail for the same reason: the core is gone.
-    let sent = context.submissions.send(Submission { request, answer: sender }).await;
-    match (sent, answer.recv().await) {
-        (Ok(()), Ok(answer)) => Ok(answer),
-        _ => Err(no_storage_error()),
-    }
+    let submission = Submission { request, answer: sender };
+    context.submissions.send(submission).await.map_err(|_| no_storage_error())?;
+    answer.recv().await.map_err(|_| no_storage_error())
 }
 
 pub(super) fn no_storage_error() -> ApiError {
