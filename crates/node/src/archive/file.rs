@@ -85,9 +85,10 @@ fn write_database(
     let newest = NewestSnapshot::list(&export, db, source.data_dir);
 
     let mut head = source::head_items(&export)?;
-    // The file may be handed on, and members send their contacts again.
-    let private = export::private(db).take_while(|_| owner.is_some());
-    head.extend(private.filter(|item| !item.has_contact()));
+    if owner.is_some() {
+        // The file may be handed on, and members send their contacts again.
+        head.extend(export::private(db).filter(|item| !item.has_contact()));
+    }
 
     let mut stream = Writer::new(StreamKind::Export, network.id(), !newest.is_empty());
     stream.put(&Header { sealed, owner })?;
