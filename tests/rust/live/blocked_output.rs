@@ -1,14 +1,12 @@
 //! What only watches a node must never hold it up: a reader of its log that stands still, or a
 //! service manager that hangs. The same for a devnet and for `follow`.
 
-use std::fs::File;
-use std::io::Read;
+use std::io::{PipeReader, Read, pipe};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixDatagram;
 use std::process::{Command, Stdio};
 
 use rustix::fs::{OFlags, fcntl_setfl};
-use rustix::pipe::pipe;
 use rustix::process::Signal;
 
 use crate::harness::devnet::Devnet;
@@ -17,14 +15,14 @@ use crate::harness::process::{send, wait_for};
 use crate::harness::test_node::founders;
 
 /// A pipe that nobody reads and that is full: its reading and its writing end.
-fn full_pipe() -> (File, OwnedFd) {
+fn full_pipe() -> (PipeReader, OwnedFd) {
     let (reader, writer) = pipe().unwrap();
     fcntl_setfl(&writer, OFlags::NONBLOCK).unwrap();
     for size in [4096, 1] {
         while rustix::io::write(&writer, &vec![b'x'; size]).is_ok() {}
     }
     fcntl_setfl(&writer, OFlags::empty()).unwrap();
-    (reader.into(), writer)
+    (reader, writer.into())
 }
 
 #[test]

@@ -138,8 +138,6 @@ mod tests {
     use std::io::Read;
     use std::os::unix::net::UnixStream;
 
-    use rustix::pipe::pipe;
-
     use super::*;
 
     /// Writes `text` until the writer is full, and returns how many copies it accepted.
@@ -149,12 +147,11 @@ mod tests {
 
     #[test]
     fn full_pipe_or_socket_refuses_texts_and_takes_them_again_whole() {
-        let (pipe, input) = pipe().expect("a pipe");
-        let pipe = File::from(pipe);
+        let (pipe, input) = io::pipe().expect("a pipe");
         let (socket, other) = UnixStream::pair().expect("a pair");
         let plain = NonblockingWriter {
             target: Target::PollFirst(
-                File::from(input.try_clone().expect("one more")),
+                File::from(OwnedFd::from(input.try_clone().expect("one more"))),
                 CHUNK_BYTES,
             ),
             unwritten_bytes: Vec::new(),
@@ -191,7 +188,7 @@ mod tests {
 
     #[test]
     fn shared_descriptor_stays_in_blocking_mode() {
-        let (_reader, input) = pipe().expect("a pipe");
+        let (_reader, input) = io::pipe().expect("a pipe");
         let _writer = NonblockingWriter::new(&input).expect("it is open");
         let flags = rustix::fs::fcntl_getfl(&input).expect("it is open");
         assert!(!flags.contains(OFlags::NONBLOCK));

@@ -76,16 +76,13 @@ impl Write for LineWriter {
 
 #[cfg(test)]
 mod tests {
-    use std::fs::File;
-    use std::io::Read;
-
-    use rustix::pipe::pipe;
+    use std::io::{Read, pipe};
 
     use super::*;
 
     #[test]
     fn dropped_lines_are_counted_in_their_place() {
-        let (reader, writer) = pipe().expect("a pipe");
+        let (mut reader, writer) = pipe().expect("a pipe");
         let mut lines =
             LineWriter::new(NonblockingWriter::new(&writer).expect("it is open"), "<4>");
         for number in 0..20_000 {
@@ -93,7 +90,6 @@ mod tests {
         }
         let lost = lines.unreported_dropped_lines;
         assert!((1..20_000).contains(&lost), "{lost}");
-        let mut reader = File::from(reader);
         // Room for some, but the log is written on only when somebody looks after it.
         let mut piece = vec![0; 32 * 1024];
         reader.read_exact(&mut piece).expect("the pipe was full");
