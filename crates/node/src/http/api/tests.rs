@@ -415,3 +415,15 @@ fn socket_in_use_or_other_file_is_not_replaced() {
     drop(listener);
     bind(&path).expect("the one there is a leftover");
 }
+
+#[test]
+fn request_is_refused_at_once_when_the_core_is_gone() {
+    let dir = tempfile::tempdir().unwrap();
+    let (submissions, submitted) = smol::channel::bounded(1);
+    drop(submitted);
+    let context = context(parts(dir.path(), dir.path()), submissions);
+
+    let request = hypernode_core::contract::event::Request::Submit(Box::new(tx()));
+    let answer = smol::block_on(smol::future::poll_once(answer::ask_core(&context, request)));
+    std::assert_matches!(answer, Some(Err(_)));
+}
