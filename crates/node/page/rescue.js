@@ -39,16 +39,14 @@ function Way({ way, title, text }) {
 function LastResort({ way, title, text }) {
   const [isOpen, setOpen] = useState(false);
   const { Form, Button, problem } = useControls();
+  const form = html`<${Form} action=${(/** @type {object} */ values) => ask("rescue", { way, ...values })}>
+    <${BoardPassword} />${problem}
+    <${Button} class="danger">${way === "sign_again" ? "No other board has this key" : "Yes, do that"}<//>
+  <//>`;
   return html`<div class="stack">
     ${caution(text)}
     <button class="asks" aria-expanded=${isOpen} onClick=${() => setOpen(!isOpen)}>${isOpen ? "Cancel" : title}</button>
-    ${
-      isOpen &&
-      html`<${Form} action=${(/** @type {object} */ values) => ask("rescue", { way, ...values })}>
-        <${BoardPassword} />${problem}
-        <${Button} class="danger">${way === "sign_again" ? "No other board has this key" : "Yes, do that"}<//>
-      <//>`
-    }
+    ${isOpen && form}
   </div>`;
 }
 
@@ -62,7 +60,7 @@ function BackupForm({ file, title }) {
     else setOpened({ password, summary: await ask("rescue", { way: "backup", file, password, preview: true }) });
   }
   return html`<${Form} action=${send}>
-    ${opened ? html`<${BackupSummary} summary=${opened.summary} />` : html`<${Field} name="password" type="password" required label="Password of this backup" />`}
+    ${opened ? html`<${BackupSummary} ...${opened.summary} />` : html`<${Field} name="password" type="password" required label="Password of this backup" />`}
     ${problem}
     <${Button}>${opened ? title : "Open the backup"}<//>
   <//>`;
@@ -79,7 +77,7 @@ function FromBackup({ title, text }) {
     ${softText(text)}
     <${FileButton} kind="backup" onRead=${onRead}>${file ? "Choose another file" : "Choose your backup file"}<//>
     <${Problem} error=${unread ?? null} />
-    ${file && html`<${BackupForm} key=${number} file=${file} title=${title} />`}
+    ${file && html`<${BackupForm} key=${number} ...${{ file, title }} />`}
   </div>`;
 }
 
@@ -92,17 +90,15 @@ function wayCard(offer) {
 /** @param {typeof board} props */
 function RescuePage({ trouble, login, error }) {
   const hasTwin = trouble?.damage === "twin";
+  const card = html`<${Card} id="trouble" title="What happened">
+    <p role="status">${trouble?.text}</p>
+    ${!hasTwin && hint("A repair keeps the damaged files. The card or disk may be wearing out, so make a backup afterwards.")}
+    <${Fold} class="small" title="Details">${softText(trouble?.details)}<//>
+  <//>`;
   return html`<${Header} title=${hasTwin ? "Two boards have one key" : "This board cannot start"} />
     <${Main} view=${trouble ? "trouble" : "login"}>
-      <${Connection} login=${login} error=${error} />
-      ${
-        trouble &&
-        html`<${Card} id="trouble" title="What happened">
-          <p role="status">${trouble.text}</p>
-          ${!hasTwin && hint("A repair keeps the damaged files. The card or disk may be wearing out, so make a backup afterwards.")}
-          <${Fold} class="small" title="Details">${softText(trouble.details)}<//>
-        <//>`
-      }
+      <${Connection} ...${{ login, error }} />
+      ${trouble && card}
       ${trouble?.ways.map(wayCard)}
     <//>`;
 }

@@ -98,14 +98,12 @@ function JoinField({ text, isForCoin, refusal, onChange }) {
     <${FileButton} kind="network file" onRead=${onChange}>Choose a network file instead<//>`;
 }
 
-function MailboxConsent() {
-  return html`<label class="choice">
-    <input type="checkbox" name="mailbox" defaultChecked />
-    <span>Find the other homes again when an internet address changes
-      ${caption(`Only while a home is missing, this board leaves its address, encrypted, in a mailbox at ntfy.sh. ${WHO_SEES}`)}
-    </span>
-  </label>`;
-}
+const MailboxConsent = () => html`<label class="choice">
+  <input type="checkbox" name="mailbox" defaultChecked />
+  <span>Find the other homes again when an internet address changes
+    ${caption(`Only while a home is missing, this board leaves its address, encrypted, in a mailbox at ntfy.sh. ${WHO_SEES}`)}
+  </span>
+</label>`;
 
 /** @param {{id: string, children: unknown}} props the children are a hint, and the others go to `Field` */
 function NameField({ id, children, ...field }) {
@@ -183,9 +181,7 @@ export function SetupForm({ host, tab, failure, onSend, previewPath, isForCoin }
     ${asksName && nameField}
     ${asksName && html`<${MailboxConsent} />`}
     <${Problem} error=${lastFailure && !(isJoining && textRefusal) && explain(lastFailure)} />
-    <${Button} id="send" class="primary">
-      ${nameButton()}
-    <//>
+    <${Button} id="send" class="primary">${nameButton()}<//>
   <//>`;
   const offer = html`<p class="note idle" role="status">This is the backup of a board, and no network file.</p>
     <div class="stack">

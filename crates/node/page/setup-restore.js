@@ -33,9 +33,8 @@ function waysFor({ is_public, others, has_cold_key }) {
   return [isAlone ? anew : same, isAlone ? same : anew, ...(has_cold_key ? [cold] : [])];
 }
 
-/** @param {{summary: Summary}} props */
-export function BackupSummary({ summary }) {
-  const { board_name, name, address, reward, is_public, network, made_at, monitors, others } = summary;
+/** @param {Summary} props */
+export function BackupSummary({ board_name, name, address, reward, is_public, network, made_at, monitors, others }) {
   const board = board_name ?? name;
   return html`<div id="backup-summary" class="note good stack">
     <p>
@@ -48,19 +47,17 @@ export function BackupSummary({ summary }) {
   </div>`;
 }
 
-/** @param {{summary: Summary}} props */
-function Ways({ summary }) {
-  return html`<${BackupSummary} summary=${summary} />
-    <div class="stack" role="radiogroup" aria-labelledby="ways-title">
-      <h3 id="ways-title">Which is true?</h3>
-      ${waysFor(summary).map(
-        ([way, title, text]) => html`<label class="choice">
-          <input type="radio" name="way" value=${way} required /><span><b>${title}</b>${caption(text)}</span>
-        </label>`,
-      )}
-    </div>
-    ${summary.is_public && hint("If the old board was stolen, or may run again, do not restore it. Join with this board, and choose Stolen board on its page.")}`;
-}
+/** @param {Summary} summary */
+const Ways = (summary) => html`<${BackupSummary} ...${summary} />
+  <div class="stack" role="radiogroup" aria-labelledby="ways-title">
+    <h3 id="ways-title">Which is true?</h3>
+    ${waysFor(summary).map(
+      ([way, title, text]) => html`<label class="choice">
+        <input type="radio" name="way" value=${way} required /><span><b>${title}</b>${caption(text)}</span>
+      </label>`,
+    )}
+  </div>
+  ${summary.is_public && hint("If the old board was stolen, or may run again, do not restore it. Join with this board, and choose Stolen board on its page.")}`;
 
 /**
  * `given` is the text of a backup that the owner has chosen already, or empty.
@@ -90,7 +87,7 @@ export function RestoreForm({ failure, onSend, previewPath = "setup/restore", gi
     <${FileButton} kind="backup" onRead=${onRead}>${file ? "Choose another file" : "Choose your backup file"}<//>
     ${file && !isOpen && html`<${Field} id="backup-password" type="password" required value=${password} onInput=${typed(setPassword)} label="The password of the old board's page" />`}
     ${isColdKey && caution("This is a cold key. It shuts your old board out, and gives this one its place. Set up your alerts again afterwards.")}
-    ${summary && html`<${Ways} summary=${summary} />`}
+    ${summary && html`<${Ways} ...${summary} />`}
     ${
       isOpen &&
       html`<details>

@@ -109,23 +109,17 @@ function SetupPage({ host, login, progress, publishers, error, answeredAt }) {
   const onSend = (/** @type {Wish} */ wish) => send(wish).then(() => setChanging(false));
   const failure = progress?.state === "failed" ? progress : null;
   // While the board works, the form is only hidden, so that it keeps what was typed.
+  const form = html`<div id="wish" hidden=${step !== "form"}><${SetupForm} ...${{ host, failure, onSend }} /></div>`;
+  const updates = html`<${Card} id="update" title="Updates">
+    <${Publishers} ...${publishers} />
+    ${publishers?.state === "trusted" && hint("It installs them by itself, unless you switch that off in Settings.")}
+  <//>`;
   return html`<${Header} title="Set up ${host ?? "this board"}" />
     <${Main} view=${step}>
       <${Connection} ...${{ login, error, isHandover }} />
-      ${
-        progress &&
-        html`<div id="wish" hidden=${step !== "form"}>
-          <${SetupForm} host=${host} failure=${failure} onSend=${onSend} />
-        </div>`
-      }
-      ${
-        step === "form" &&
-        html`<${Card} id="update" title="Updates">
-          <${Publishers} ...${publishers} />
-          ${publishers?.state === "trusted" && hint("It installs them by itself, unless you switch that off in Settings.")}
-        <//>`
-      }
-      ${step === "progress" && html`<${ProgressCard} progress=${progress} isHandover=${isHandover} onChange=${() => setChanging(true)} />`}
+      ${progress && form}
+      ${step === "form" && updates}
+      ${step === "progress" && html`<${ProgressCard} ...${{ progress, isHandover }} onChange=${() => setChanging(true)} />`}
     <//>`;
 }
 
