@@ -160,7 +160,7 @@ export function MonitorForm({ monitor }) {
   return html`<${Card} id="monitor-form" title=${monitor ? `Change ${monitor.name}` : "Add a monitor"}>
     ${!monitor && html`<${Switch} label="What to watch" options=${KINDS} chosen=${values.kind} onChoose=${choose} />`}
     <${Form} action=${save}>
-      <${Fields} key=${values.kind} values=${values} set=${set} isNew=${!monitor} />
+      <${Fields} key=${values.kind} ...${{ values, set }} isNew=${!monitor} />
       ${hint("Every member can read this monitor, even after you remove it. If the network is not private, so can anybody with its network file.")}
       ${problem}
       <div class="fields">

@@ -69,7 +69,8 @@ function Bar({ periods, unit, now }) {
  */
 export function Past({ monitor: { probes, hours, days }, now, hasHours }) {
   if (!probes)
-    return html`${hasHours && html`<${Bar} periods=${hours} unit="hour" now=${now} />`}<${Bar} periods=${days} unit="day" now=${now} />`;
+    return html`${hasHours && html`<${Bar} periods=${hours} unit="hour" now=${now} />`}
+      <${Bar} periods=${days} unit="day" now=${now} />`;
   const columns = probes.map(
     ([at, isUp]) =>
       html`<span title="${moment(at)}: ${isUp ? "up" : "down"}"><i class=${isUp ? "good" : "bad"} /></span>`,
@@ -81,13 +82,14 @@ export function Past({ monitor: { probes, hours, days }, now, hasHours }) {
   </div>`;
 }
 
-/** @param {{monitor: Monitor}} props */
-function Sparkline({ monitor: { times, state } }) {
+/** @param {Monitor} props */
+function Sparkline({ times, state }) {
   const values = times.map(([, ms]) => ms);
   const top = Math.max(1, ...values);
   const points = values.map((ms, index) => `${(index + 1) / values.length} ${1 - ms / top}`);
   const path = `M0 ${1 - values[0] / top}L${points.join("L")}`;
-  return html`<div class="plot sparkline soft small ${state === "up" ? "line-0" : ""}" title="Response times, up to ${delay(top)}">
+  return html`<div class="plot sparkline soft small ${state === "up" ? "line-0" : ""}"
+    title="Response times, up to ${delay(top)}">
     <svg viewBox="0 0 1 1" preserveAspectRatio="none" aria-hidden="true">
       <path class="area" d="${path}V1H0z" /><path class="curve" d=${path} />
     </svg>
@@ -110,17 +112,16 @@ export function NoMonitors() {
 
 /** @param {{incidents: Incident[], now: number}} props */
 export function Incidents({ incidents, now }) {
-  return html`<ul class="rows">
-    ${incidents.map(
-      ({ from, to, reason, sealed_by }) => html`<li>
-        <p class="spread">
-          <span>${moment(from)} ${sealed_by.length > 0 && html`<span class="final small">sealed</span>`}</span>
-          <span class=${to ? "" : "over"}>${duration((to ?? now) - from)}${!to && " so far"}</span>
-        </p>
-        <p class="content soft small">${sentence(reason)}</p>
-      </li>`,
-    )}
-  </ul>`;
+  const rows = incidents.map(
+    ({ from, to, reason, sealed_by }) => html`<li>
+      <p class="spread">
+        <span>${moment(from)} ${sealed_by.length > 0 && html`<span class="final small">sealed</span>`}</span>
+        <span class=${to ? "" : "over"}>${duration((to ?? now) - from)}${!to && " so far"}</span>
+      </p>
+      <p class="content soft small">${sentence(reason)}</p>
+    </li>`,
+  );
+  return html`<ul class="rows">${rows}</ul>`;
 }
 
 /** @param {{monitor: Monitor | MonitorSummary, now: number}} props */
@@ -140,12 +141,12 @@ function Row({ monitor, now }) {
       </p>
       ${remark && html`<p class="content small ${state === "down" ? "over" : ""}">${sentence(inOwnWords(remark))}</p>`}
     </div>
-    <${Past} monitor=${monitor} now=${now} />
-    ${full && full.times.length > 0 && html`<${Sparkline} monitor=${full} />`}
+    <${Past} ...${{ monitor, now }} />
+    ${full && full.times.length > 0 && html`<${Sparkline} ...${full} />`}
     ${
       !full &&
       incidents.length > 0 &&
-      html`<${Fold} class="small" title="Latest incidents"><${Incidents} incidents=${incidents} now=${now} /><//>`
+      html`<${Fold} class="small" title="Latest incidents"><${Incidents} ...${{ incidents, now }} /><//>`
     }
   </li>`;
 }

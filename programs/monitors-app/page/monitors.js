@@ -161,24 +161,22 @@ function Details({ path, isChanging }) {
   if (isChanging && canChange) return html`<${MonitorForm} monitor=${monitor} />`;
   const { homes, incidents } = monitor;
   const samples = monitor.times.map(([at, ms]) => ({ at, values: [ms] }));
+  const plot = html`<${Plot} id="times" title="Time of successful probes" lines=${[""]} samples=${samples}
+    step=${monitor.definition.every_seconds * 1000} base=${1000} format=${delay} />`;
   return html`${head}<div class="view columns ${error ? "old" : ""}">
     <div>
       <${Card} id="monitor" title=${monitor.name}>
         <${Facts} monitor=${monitor} />
         ${canChange && !monitor.target && !monitor.ping_path && hint("The job's URL still works, but this board has no copy of it. Under Change you can replace it.")}
-        <${Past} monitor=${monitor} now=${now} hasHours />
+        <${Past} ...${{ monitor, now }} hasHours />
         ${canChange && html`<${Buttons} monitor=${monitor} onChange=${refresh} />`}
       <//>
-      ${
-        samples.length > 1 &&
-        html`<${Plot} id="times" title="Time of successful probes" lines=${[""]} samples=${samples}
-          step=${monitor.definition.every_seconds * 1000} base=${1000} format=${delay} />`
-      }
+      ${samples.length > 1 && plot}
     </div>
     <div>
       ${homes.length > 0 && html`<${Homes} homes=${homes} />`}
       <${Card} id="incidents" title="Incidents">
-        ${incidents.length > 0 ? html`<${Incidents} incidents=${incidents} now=${now} />` : softText("None so far.")}
+        ${incidents.length > 0 ? html`<${Incidents} ...${{ incidents, now }} />` : softText("None so far.")}
       <//>
     </div>
   </div>`;
@@ -190,15 +188,12 @@ function OwnMonitors({ facts: { monitors } }) {
   if (!monitors) return null;
   const own = monitors.filter((it) => it.own);
   const others = monitors.filter((it) => !it.own);
+  const add = canWrite && html`<a href="#/monitors/add">Add a monitor</a>`;
   return html`<${Card} id="monitors" title="Your monitors" aside=${countStates(own)}>
     ${own.length === 0 && html`<${NoMonitors} />`}
     <${MonitorList} monitors=${own} now=${time} limit=${MONITORS_SHOWN} />
     <p class="spread">
-      ${
-        own.length > MONITORS_SHOWN
-          ? html`<a href="#/monitors">All ${own.length} monitors</a>`
-          : canWrite && html`<a href="#/monitors/add">Add a monitor</a>`
-      }
+      ${own.length > MONITORS_SHOWN ? html`<a href="#/monitors">All ${own.length} monitors</a>` : add}
       ${others.length > 0 && html`<a class="small" href="#/monitors">Others: ${countStates(others)}</a>`}
     </p>
   <//>`;

@@ -29,17 +29,15 @@ function Status() {
   document.title = answer ? `Status of ${answer.network}` : "Status";
   const summary = summarize(known, error !== null, isOld);
   if (answer) summary.lines.push(`Last updated: ${when(receivedAt)}`);
+  const services = html`<div class="view ${isOld ? "old" : ""}">
+    <${Card} id="monitors" title="Services" aside=${countStates(monitors)}>
+      <${MonitorList} monitors=${monitors} now=${receivedAt} />
+    <//>
+  </div>`;
   return html`<${Header} title=${document.title} />
     <main>
       <${Banner} ...${summary} />
-      ${
-        monitors.length > 0 &&
-        html`<div class="view ${isOld ? "old" : ""}">
-          <${Card} id="monitors" title="Services" aside=${countStates(monitors)}>
-            <${MonitorList} monitors=${monitors} now=${receivedAt} />
-          <//>
-        </div>`
-      }
+      ${monitors.length > 0 && services}
     </main>
     <footer>${monitors.length > 0 && "Each column is a day in UTC, or one result on a first day. Green is up, red is down, and grey was not watched."}</footer>`;
 }

@@ -99,12 +99,10 @@ function Spaces() {
   <//>`;
 }
 
-function Store() {
-  return html`<div class="columns">
-    <div><${Keys} /></div>
-    <div><${Spaces} /></div>
-  </div>`;
-}
+const Store = () => html`<div class="columns">
+  <div><${Keys} /></div>
+  <div><${Spaces} /></div>
+</div>`;
 
 /** @type {import("./screens.js").Screen} */
 export default { id: "keys", title: "Keys", View: Store };
