@@ -71,7 +71,7 @@ function Blocks({ top }) {
     html`<${Finality} height=${it.height} />`,
   ]);
   return html`<${Card} id="blocks" title="Blocks" aside=${steps(oldest > 1 && `/blocks/${oldest - 1}`, newer)}>
-    ${seal && html`<p class="soft">${sealLink(seal.index)} is the newest, and covers all blocks up to ${number(seal.height)}.</p>`}
+    ${seal && softText(html`${sealLink(seal.index)} is the newest, and covers all blocks up to ${number(seal.height)}.`)}
     ${problem}
     ${answer && headers.length === 0 && softText("There are no blocks here yet.")}
     ${table(["Block", "Forged by", "Time", "State"], rows)}
@@ -153,11 +153,13 @@ export function Chain({ route: [kind, digits = "", id = ""] }) {
   const at = /^\d{1,15}$/.test(digits) ? Number(digits) : null;
   if (at && kind === "block") {
     const aside = steps(at > 1 && `/block/${at - 1}`, at < height && `/block/${at + 1}`);
-    return html`<${Entry} id="block" title="Block ${number(at)}" aside=${aside} path="v1/blocks/${at}" describe=${describeBlock} />`;
+    return html`<${Entry} id="block" title="Block ${number(at)}" aside=${aside}
+      path="v1/blocks/${at}" describe=${describeBlock} />`;
   }
   if (at !== null && kind === "seal") {
     const aside = steps(at > 0 && `/seal/${at - 1}`, at < (seal?.index ?? 0) && `/seal/${at + 1}`);
-    return html`<${Entry} id="seal" title="Seal ${number(at)}" aside=${aside} path="v1/seals/${at}" describe=${describeSeal} />`;
+    return html`<${Entry} id="seal" title="Seal ${number(at)}" aside=${aside}
+      path="v1/seals/${at}" describe=${describeSeal} />`;
   }
   if (at !== null && kind === "message" && /^[0-9a-f]{64}$/.test(id)) {
     return html`<${Entry} id="message" title="Message" path="v1/txs/${id}?from=${at}" describe=${describeMessage} />`;

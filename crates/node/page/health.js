@@ -7,7 +7,7 @@ import { Fold, Icon, html, sentence, softText } from "./ui.js";
 import { Ways, isEverybodyUp } from "./ways.js";
 
 /** @import { Live } from "./live.js" */
-/** @import { Monitor, Overview, Reason } from "./types.js" */
+/** @import { Member, Monitor, Overview, Reason } from "./types.js" */
 /**
  * `details` are the node's own words, for whoever has a terminal.
  * @typedef {{tone: "good" | "warn" | "bad" | "idle", title: string, lines: string[], details?: string[], link?: [string, string]}} Summary
@@ -70,7 +70,7 @@ export function advise({ code, kind, title, advice, link, text }) {
   return { code, kind, title, link: link ?? undefined, text: advice ?? text, detail: advice ? text : undefined };
 }
 
-/** The banner and the list of homes both count by this. @param {import("./types.js").Member} member */
+/** The banner and the list of homes both count by this. @param {Member} member */
 export function isUp({ state, silent, own }) {
   return (state === "up" && !silent) || (state === "new" && own);
 }

@@ -71,6 +71,9 @@ function grouped(rows, step) {
   return groups;
 }
 
+/** @param {string[]} entry */
+const figure = ([name, value]) => html`<div><dt>${name}</dt><dd>${value}</dd></div>`;
+
 /** @param {{rows: Row[]}} props */
 function Totals({ rows }) {
   const seconds = sum(rows, "seconds");
@@ -82,7 +85,7 @@ function Totals({ rows }) {
     ["Rounds sealed", number(sum(rows, "seals"))],
     ["Wrote", bytes(sum(rows, "written_bytes"))],
   ];
-  return html`<dl class="card totals">${totals.map(([name, value]) => html`<div><dt>${name}</dt><dd>${value}</dd></div>`)}</dl>`;
+  return html`<dl class="card totals">${totals.map(figure)}</dl>`;
 }
 
 function Database() {
@@ -98,7 +101,7 @@ function Database() {
     ["Blocks", kept.first_height > 1 ? `from ${number(kept.first_height)} on` : "all"],
     ["Keeps", kept.keep_ms === null ? (disk.will_prune ? "all that fits" : "all") : duration(kept.keep_ms)],
   ];
-  return html`<dl id="storage" class="card totals">${facts.map(([name, value]) => html`<div><dt>${name}</dt><dd>${value}</dd></div>`)}</dl>`;
+  return html`<dl id="storage" class="card totals">${facts.map(figure)}</dl>`;
 }
 
 export function History() {
@@ -114,7 +117,7 @@ export function History() {
   const plots = PLOTS.map(({ lines, ...plot }) => {
     const measures = Object.values(lines);
     const samples = groups.map((group) => ({ at: group[0].at, values: measures.map((measure) => measure(group)) }));
-    return html`<${Plot} ...${plot} lines=${Object.keys(lines)} samples=${samples} step=${step} />`;
+    return html`<${Plot} ...${plot} lines=${Object.keys(lines)} ...${{ samples, step }} />`;
   });
   return html`
     <div class="switch ranges" role="group" aria-label="Time that the plots show">

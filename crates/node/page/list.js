@@ -104,19 +104,16 @@ function Payouts({ payouts, payee, unit }) {
 }
 
 /** @param {{node: Node}} props */
-function NodeFacts({ node }) {
-  return html`<dl class="facts">
-    <dt>Address</dt><dd><code>${node.address}</code></dd>
-    ${node.owner && html`<dt>${node.owner.includes(":") ? "Collateral" : "Owner"}</dt><dd><code>${node.owner}</code></dd>`}
-    <dt>Rewards to</dt><dd>${rewardLink(node, true)}</dd>
-  </dl>`;
-}
+const NodeFacts = ({ node }) => html`<dl class="facts">
+  <dt>Address</dt><dd><code>${node.address}</code></dd>
+  ${node.owner && html`<dt>${node.owner.includes(":") ? "Collateral" : "Owner"}</dt><dd><code>${node.owner}</code></dd>`}
+  <dt>Rewards to</dt><dd>${rewardLink(node, true)}</dd>
+</dl>`;
 
 function NoList() {
+  const how = 'On a coin\'s network, its owner can turn it on with `public_list = "on"`.';
   return html`<${Header} title="Masternodes" />
-    <main>
-      <${Banner} ...${say("idle", "This node shows no public list", 'On a coin\'s network, its owner can turn it on with `public_list = "on"`.')} />
-    </main>`;
+    <main><${Banner} ...${say("idle", "This node shows no public list", how)} /></main>`;
 }
 
 function Unavailable() {
@@ -147,14 +144,15 @@ function List({ route }) {
   // While a search is typed, the last rows stay. Those of another link must not.
   const isAnswered = answeredPath.includes(kind ? `&${query}` : "&search=");
   const table = html`
-    ${matching > 0 && html`<${Table} list=${list} isOld=${isOld} />`}
+    ${matching > 0 && html`<${Table} ...${{ list, isOld }} />`}
     ${matching > limit && limit < ROWS_MAX && html`<button onClick=${() => setLimit(Math.min(limit * 5, ROWS_MAX))}>Show more</button>`}`;
 
   const everybody = html`
     <${NoticeCard} notices=${list.notices} doubt=${list.why_notices_incomplete} />
     <${Offer} ...${list} />
     <${Card} id="directory" title="Masternodes" aside=${number(matching)}>
-      <${Field} type="search" label="Find yours by its address, owner or reward address" maxlength=${SEARCH_CHARS_MAX} value=${search} onInput=${typed(setSearch)} />
+      <${Field} type="search" label="Find yours by its address, owner or reward address"
+        maxlength=${SEARCH_CHARS_MAX} value=${search} onInput=${typed(setSearch)} />
       ${isRefused && html`<${Problem} error=${error} />`}
       ${matching === 0 && hint("None matches, so check the address. A new registration can take some hours to show here.")}
       ${table}

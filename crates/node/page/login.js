@@ -12,7 +12,7 @@ import { Card, Fold, html, softText, useState } from "./ui.js";
 function PasswordField({ name, label, isNew = false }) {
   const [isShown, setShown] = useState(false);
   return html`<div class="fields password">
-    <${Field} label=${label} name=${name} type=${isShown ? "text" : "password"} required autocorrect=${false}
+    <${Field} ...${{ label, name }} type=${isShown ? "text" : "password"} required autocorrect=${false}
       minlength=${isNew ? 8 : null} placeholder=${isNew ? "At least 8 characters" : null}
       autocomplete=${isNew ? "new-password" : "current-password"} />
     <button type="button" onClick=${() => setShown(!isShown)}>${isShown ? "Hide" : "Show"}</button>

@@ -39,16 +39,15 @@ function Money({ unit, owed, next_payout: next, wallet }) {
 
 /** @param {Maintainer} props */
 function Readers({ readers, ledger, reorganisation: last }) {
+  const rows = readers.map(
+    ({ name, own, host, state, height }) => html`<li data-state=${state}>
+      <p class="spread"><b>${name}${own && " (you)"}</b><${Badge} state=${READER_BADGES[state]} /></p>
+      ${hint(`${host} · ${height === null ? "height unknown" : `counts up to block ${number(height)}`}`)}
+      ${own && hint(ledger.message)}
+    </li>`,
+  );
   return html`<${Card} id="readers" title="The readers' ledgers">
-    <ul class="rows">
-      ${readers.map(
-        ({ name, own, host, state, height }) => html`<li data-state=${state}>
-          <p class="spread"><b>${name}${own && " (you)"}</b><${Badge} state=${READER_BADGES[state]} /></p>
-          ${hint(`${host} · ${height === null ? "height unknown" : `counts up to block ${number(height)}`}`)}
-          ${own && hint(ledger.message)}
-        </li>`,
-      )}
-    </ul>
+    <ul class="rows">${rows}</ul>
     ${last && hint(`The coin's blocks ${number(last.first_height)} to ${number(last.last_height)} were replaced on ${moment(last.noticed_at)}.`)}
   <//>`;
 }
@@ -59,11 +58,12 @@ function Voters({ quorum, missing_voters: missing, ports }) {
   const spare = spare_weight === null ? (state === "stalled" ? "none" : "unknown") : number(spare_weight);
   const known = ports.open + ports.closed;
   const figures = html`<dl class="pair">
-    <${Figure} id="spare" title="Weight that may fail" value=${spare} unit=${spare_weight !== null && `of ${number(weight)}`} />
+    <${Figure} id="spare" title="Weight that may fail" value=${spare}
+      unit=${spare_weight !== null && `of ${number(weight)}`} />
     <${Figure} id="ports" title="Open ports" value=${known > 0 ? number(ports.open) : "unknown"}
       unit=${known > 0 && `of ${number(known)} known`} />
   </dl>`;
-  return html`<${Quorum} quorum=${quorum} figures=${figures}>
+  return html`<${Quorum} ...${{ quorum, figures }}>
     ${hint(message)} ${state === "safe" && missing && hint(missing.message)} ${hint(ports.message)}
   <//>`;
 }
@@ -97,16 +97,14 @@ export function MaintainerScreen({ live }) {
   const known = needs.length > 0 ? "Each has its step below." : "Payouts, readers and voters are in order.";
   const lines = [unknown.length > 0 ? `Not known here: ${list(unknown)}` : known];
   const banner = html`<${Banner} tone=${tone} title=${headline} lines=${lines}><${Ways} overview=${overview} /><//>`;
+  const rows = needs.map(
+    ({ code, title, step }) => html`<li data-need=${code}><p><b>${title}</b></p>${hint(sentence(step))}</li>`,
+  );
   // An answer that could not be renewed says nothing about the present.
   return html`
     ${error || live.error ? trouble : banner}
     <div class="view ${error ? "old" : ""}">
-      ${
-        needs.length > 0 &&
-        html`<${Card} id="needs" title="Needs you">
-          <ul class="rows">${needs.map((it) => html`<li data-need=${it.code}><p><b>${it.title}</b></p>${hint(sentence(it.step))}</li>`)}</ul>
-        <//>`
-      }
+      ${needs.length > 0 && html`<${Card} id="needs" title="Needs you"><ul class="rows">${rows}</ul><//>`}
       <${WaitingNotices} />
       <${Money} ...${screen} />
       <div class="columns">

@@ -65,25 +65,21 @@ function Month({ past, days, isAway }) {
   const median = past.median_latency_ms;
   const ping = median === null ? "" : ` · ping ${median === SLOW ? "> 500" : `≤ ${median}`} ms`;
   const outages = past.outages.length;
-  return html`
-    <div class="days" role="img" aria-label="Last ${days.length} days: ${present}">
-      ${past.present.map(
-        (part, index) =>
-          html`<span class=${tone(part)} title="${day(days[index], "UTC")}: ${part === null ? "unknown" : percent(part)}" />`,
-      )}
-    </div>
-    ${
-      outages === 0
-        ? legend(
-            `${present}${ping}`,
-            past.undecided > 0 ? `contact lost ${count(past.undecided, "time")}` : isKnown && !isAway && "no outages",
-          )
-        : html`<details class="soft small">
-            <summary class="spread"><span>${present}${ping}</span><span class="opens">${outages < 10 ? count(outages, "outage") : "last 10 outages"}</span></summary>
-            <ul>${past.outages.map(outageRow)}</ul>
-          </details>`
-    }
-  `;
+  const marks = past.present.map(
+    (part, index) =>
+      html`<span class=${tone(part)} title="${day(days[index], "UTC")}: ${part === null ? "unknown" : percent(part)}" />`,
+  );
+  const doubt =
+    past.undecided > 0 ? `contact lost ${count(past.undecided, "time")}` : isKnown && !isAway && "no outages";
+  const list = html`<details class="soft small">
+    <summary class="spread">
+      <span>${present}${ping}</span>
+      <span class="opens">${outages < 10 ? count(outages, "outage") : "last 10 outages"}</span>
+    </summary>
+    <ul>${past.outages.map(outageRow)}</ul>
+  </details>`;
+  return html`<div class="days" role="img" aria-label="Last ${days.length} days: ${present}">${marks}</div>
+    ${outages === 0 ? legend(`${present}${ping}`, doubt) : list}`;
 }
 
 /** @param {Member} member @param {Days | null} month @param {number} now */

@@ -82,15 +82,13 @@ export function findNeeds(overview, { status, update, membership, backup }, asks
 }
 
 /** @param {{need: Need, send: Send}} props */
-function Row({ need: { code, title, text, link, detail }, send }) {
-  return html`<li data-need=${code}>
-    <p><b>${title}</b></p>
-    ${hint(sentence(text))}
-    <${Details} texts=${detail ? [detail] : []} />
-    ${link && html`<div class="fields"><a class="button" href=${link[1]}>${link[0]}</a></div>`}
-    ${code === "upgrade_ready" && send && html`<${UpgradeVote} send=${send} />`}
-  </li>`;
-}
+const Row = ({ need: { code, title, text, link, detail }, send }) => html`<li data-need=${code}>
+  <p><b>${title}</b></p>
+  ${hint(sentence(text))}
+  <${Details} texts=${detail ? [detail] : []} />
+  ${link && html`<div class="fields"><a class="button" href=${link[1]}>${link[0]}</a></div>`}
+  ${code === "upgrade_ready" && send && html`<${UpgradeVote} send=${send} />`}
+</li>`;
 
 /** @param {{needs: ReturnType<typeof findNeeds>, facts: Facts}} props */
 export function Needs({ needs: { tasks, tips, total }, facts: { membership, refresh } }) {
@@ -108,7 +106,7 @@ export function Needs({ needs: { tasks, tips, total }, facts: { membership, refr
   const aside = html`<span role="status">${total > 0 && html`<span class="tag urgent">${total} open</span>`}</span>`;
   return html`<${Card} id="needs" title="Needs you" aside=${aside}>
     ${total === 0 && softText("Nothing to do at the moment.")}
-    ${membership && html`<${Decisions} membership=${membership} send=${send} />`}
+    ${membership && html`<${Decisions} ...${{ membership, send }} />`}
     <${Problem} error=${error} />
     ${rows(tasks)}
     ${tips.length > 0 && html`<details id="tips"><summary class="opens small">Good to know (${tips.length})</summary>${rows(tips)}</details>`}

@@ -65,18 +65,17 @@ function Ledger({ ledger, registry }) {
   const age = { true: ["good", "up to date"], false: ["warn", "old"], null: ["idle", "unknown"] };
   const state = registry.stuck ? ["bad", "list of members stuck"] : age[`${ledger.fresh}`];
   const readers = registry.source === "ledger" ? [] : registry.readers;
+  const rows = readers.map(
+    ({ host, state }) => html`<li data-state=${state}>
+      <p class="spread"><span>${host}</span><${Badge} state=${READER_STATES[state]} /></p>
+    </li>`,
+  );
   return html`<${Card} id="ledger" title="PoW ledger" aside=${html`<${Badge} state=${state} />`}>
     <p>${ledger.message}</p>
     ${
       readers.length > 0 &&
       html`
-        <ul class="rows" aria-label="Readers">
-          ${readers.map(
-            ({ host, state }) => html`<li data-state=${state}><p class="spread">
-              <span>${host}</span><${Badge} state=${READER_STATES[state]} />
-            </p></li>`,
-          )}
-        </ul>
+        <ul class="rows" aria-label="Readers">${rows}</ul>
         <p class="soft small" id="trust">
           These readers tell this board who is registered, and it believes what ${registry.readers_needed} of the ${readers.length} say.
           If most voters are boards like this one, that many readers could replace all voters.
@@ -98,6 +97,6 @@ export function NetworkState() {
       <p>${quorum.message}</p>
       ${registry.restart_keys > 0 && hint("After a standstill, the holders of its restart keys can start the network again. They could also take it over.")}
     <//>
-    ${hasTurns && html`<${Turn} turn=${turn} missed=${missed} />`}
+    ${hasTurns && html`<${Turn} ...${{ turn, missed }} />`}
     <${Ledger} ...${masternode} />`;
 }

@@ -63,7 +63,7 @@ function Entry({ notice, isAlone, onAnswer }) {
     <summary class="notice"><b class="opens">${kind}:</b> ${notice.text}</summary>
     <div class="stack">
       ${hint(`${notice.is_open ? "Until" : "Ended"} ${moment(notice.ends_at)}`)}
-      ${isPoll && html`<${Poll} notice=${notice} onAnswer=${onAnswer} />`}
+      ${isPoll && html`<${Poll} ...${{ notice, onAnswer }} />`}
     </div>
   </details>`;
 }
@@ -79,7 +79,7 @@ export function NoticeCard({ notices, doubt, onAnswer }) {
   /** @param {Notice} notice */
   function entry(notice) {
     const isAlone = notice.is_open && open.length === 1;
-    return html`<${Entry} key=${notice.id} notice=${notice} isAlone=${isAlone} onAnswer=${onAnswer} />`;
+    return html`<${Entry} key=${notice.id} ...${{ notice, isAlone, onAnswer }} />`;
   }
 
   return html`<${Card} id="notices" title="From the maintainers">
@@ -110,7 +110,7 @@ export function OwnNotices() {
   /** @type {OnAnswer} */
   const onAnswer = (id, answer) => send({ action: "answer", id, answer });
   return html`<div class="view">
-    <${NoticeCard} notices=${notices} doubt=${doubt} onAnswer=${canWrite ? onAnswer : undefined} />
+    <${NoticeCard} ...${{ notices, doubt }} onAnswer=${canWrite ? onAnswer : undefined} />
   </div>`;
 }
 

@@ -69,7 +69,8 @@ export function Picture() {
     const labels = html`<text class="initials" dy="0.35em">${initials}</text>
       <text class="name" y=${at.y < -1 ? -radius - 10 : radius + 19}>${shorten(name, 14)}</text>
       ${hasSigned && html`<path class="seal" d=${SHAPES.seal} transform="translate(${radius * 0.75} ${radius * -0.75}) scale(0.85)" />`}`;
-    return html`<g key=${name} class="disc ${marks} ${name === juror ? "juror" : ""}" transform="translate(${at.x} ${at.y})">
+    return html`<g key=${name} class="disc ${marks} ${name === juror ? "juror" : ""}"
+      transform="translate(${at.x} ${at.y})">
       <title>${name}</title>
       <circle class="halo" r=${radius * 1.4} />
       <circle class="body" r=${radius} />
@@ -78,7 +79,8 @@ export function Picture() {
   }
   const connected = others.filter((member) => member.connected).length;
   return html`<figure id="picture">
-    <svg viewBox="-200 -132 400 264" role="img" aria-label="This node is connected to ${connected} of ${others.length} other members">
+    <svg viewBox="-200 -132 400 264" role="img"
+      aria-label="This node is connected to ${connected} of ${others.length} other members">
       <ellipse class="orbit" rx="150" ry="88" />
       <g>${around.map(({ member, at }) => member.connected && html`<line x2=${at.x} y2=${at.y} />`)}</g>
       <g class="traffic" ref=${layer} />

@@ -24,7 +24,8 @@ function Mailbox({ state: { mailbox, mailbox_error, configured }, send }) {
     </div>
     <${Fold} title="Use your own ntfy server">
       <${Form} action=${send}>
-        <${Field} name="mailbox" required inputmode="url" placeholder="https://ntfy.example.org" label="A server outside your homes. All members need the same one" />
+        <${Field} name="mailbox" required inputmode="url" placeholder="https://ntfy.example.org"
+          label="A server outside your homes. All members need the same one" />
         <${Button}>Use this server<//>
       <//>
     <//>`;
@@ -41,7 +42,8 @@ function Mailbox({ state: { mailbox, mailbox_error, configured }, send }) {
 function Name({ state: { name, configured }, send, fault }) {
   const { Form, Button, problem, run } = useControls();
   const form = html`<${Form} action=${send}>
-    <${Field} name="name" required inputmode="url" placeholder="anna.example.org" label="Your home's name on the internet" />
+    <${Field} name="name" required inputmode="url" placeholder="anna.example.org"
+      label="Your home's name on the internet" />
     <div class="fields">
       <${Button}>Save the name<//>
       ${name && html`<button type="button" onClick=${() => run(() => send({ name: "" }))}>Remove it</button>`}
@@ -73,8 +75,8 @@ function Lines({ state: { missing }, send }) {
     : `Calling ${dialled}. If this takes more than a minute, send ${dialled} your note instead.`;
   return html`<${Card} id="lines" title="If you have lost each other">
     <p>${missing.length > 0 && `This board does not reach ${list(missing)}. `}The member with the open port makes an address note and sends it to the others, who paste it here.</p>
-    <${NoteForm} button="Make my address note" send=${send} onAnswer=${setMade}
-      name="line_to" inputmode="url" label="Your internet address. If you leave it empty, the board asks Cloudflare or Nextcloud once" />
+    <${NoteForm} button="Make my address note" send=${send} onAnswer=${setMade} name="line_to" inputmode="url"
+      label="Your internet address. If you leave it empty, the board asks Cloudflare or Nextcloud once" />
     ${
       made &&
       html`<p>It leads to ${list(made.hosts)}. If your router shows another address, enter that above.</p>
@@ -91,14 +93,11 @@ export function Reconnect() {
   const { answer: state, problem, refresh } = usePolled(canWrite ? "v1/reconnect" : null, 3);
   const send = (/** @type {object} */ change) => ask("v1/reconnect", change).finally(refresh);
   const fault = reasons.find((it) => it.code === "wrong_name")?.text;
-  return html`<${IfWriting}>
-    ${problem}
-    ${
-      state &&
-      html`<${Outcome} tone="warn" text=${state.warning && sentence(state.warning)} />
-        <${Mailbox} state=${state} send=${send} />
-        <${Name} state=${state} send=${send} fault=${fault} />
-        <${Lines} state=${state} send=${send} />`
-    }
-  <//>`;
+  const cards =
+    state &&
+    html`<${Outcome} tone="warn" text=${state.warning && sentence(state.warning)} />
+      <${Mailbox} ...${{ state, send }} />
+      <${Name} ...${{ state, send, fault }} />
+      <${Lines} ...${{ state, send }} />`;
+  return html`<${IfWriting}>${problem}${cards}<//>`;
 }

@@ -51,8 +51,8 @@ function Write({ onWritten }) {
     return answer;
   }
   return html`<${Form} class="" action=${write}>
-    <textarea name="content" rows="2" required aria-label="Text of a new record" placeholder="Write a record…" value=${content}
-      onInput=${typed(setContent)} />
+    <textarea name="content" rows="2" required aria-label="Text of a new record" placeholder="Write a record…"
+      value=${content} onInput=${typed(setContent)} />
     <div class="fields">
       <input name="topic" aria-label="Topic, optional" placeholder="Topic (optional)" autocapitalize="none" value=${topic}
         onInput=${typed(setTopic)} />
@@ -142,11 +142,7 @@ export function Records() {
   const { answer, problem, refresh } = useChain(`v1/records?last=${shown}&${which}&waiting=1`);
   /** @type {string[]} */
   const hidden = answer?.hidden_topics ?? [];
-  const none = answer?.older
-    ? "There are only older records."
-    : hidden.length > 0
-      ? "There are no other records yet."
-      : "Nobody has written a record yet.";
+  const none = hidden.length > 0 ? "There are no other records yet." : "Nobody has written a record yet.";
   const records = answer ? newestFirst(answer) : [];
   const isHeldUp = answer?.waiting?.length > 0 && health !== "healthy";
   const more = html`<button class="quiet" onClick=${() => setShown(shown === FEW ? MANY : FEW)}>
@@ -159,11 +155,11 @@ export function Records() {
     ${hidden.length > 0 && html`<p class="soft small" id="hidden">Records of programs are hidden. Show: ${hidden.map(topicButton)}</p>`}
     ${topic !== null && html`<p class="soft small" id="hidden">Only records of ${topic}. ${topicButton(null)}</p>`}
     ${isHeldUp && hint("What is waiting is saved on this board, and goes out when the network goes on. Do not write it again.")}
-    ${answer && records.length === 0 && softText(none)}
+    ${answer && records.length === 0 && softText(answer.older ? "There are only older records." : none)}
     <ul class="rows">${records.map(row)}</ul>`;
   return html`<${Card} id="records" title="Records" aside=${!found && (shown === MANY || records.length >= FEW) && more}>
     ${canWrite && html`<${Write} onWritten=${refresh} />`}
-    <${Search} found=${found} setFound=${setFound} />
+    <${Search} ...${{ found, setFound }} />
     ${problem}
     ${!found && newest}
   <//>`;

@@ -48,7 +48,7 @@ export function RoundCard({ isFresh }) {
   const { members, round } = useOverview();
   return html`<${Card} id="now" title=${round ? `Round ${number(round.round)}` : "Before the first round"}>
     ${members.length > 0 && html`<${Picture} />`}
-    ${round && html`<${Slots} round=${round} isFresh=${isFresh} />`}
+    ${round && html`<${Slots} ...${{ round, isFresh }} />`}
   <//>`;
 }
 

@@ -4,9 +4,9 @@ import { useOverview } from "./live.js";
 import { Problem, hint, html, useRef, useState } from "./ui.js";
 
 /** @param {{label: string, tag?: string}} props the others are attributes of the input */
-export function Field({ label, tag = "input", ...attributes }) {
-  return html`<label>${label}<${tag} autocapitalize="none" autocomplete="off" spellcheck=${false} ...${attributes} /></label>`;
-}
+export const Field = ({ label, tag = "input", ...attributes }) => html`<label>
+  ${label}<${tag} autocapitalize="none" autocomplete="off" spellcheck=${false} ...${attributes} />
+</label>`;
 
 export const OwnPassword = () => html`<input hidden autocomplete="username" value="hypernode" />
   <${Field} type="password" name="password" autocomplete="current-password" required label="The password of this page" />`;
@@ -99,7 +99,8 @@ export function Confirm({ text, label = text, look = "", yes, onYes, children, .
     onYes();
   }
   return html`
-    <button class="asks ${isOpen ? "" : look}" ...${attributes} ref=${first} aria-label=${isOpen ? null : label} aria-expanded=${isOpen} onClick=${() => setOpen(!isOpen)}>
+    <button class="asks ${isOpen ? "" : look}" ...${attributes} ref=${first}
+      aria-label=${isOpen ? null : label} aria-expanded=${isOpen} onClick=${() => setOpen(!isOpen)}>
       ${isOpen ? "Cancel" : text}
     </button>
     ${isOpen && html`<div class="confirm">${children}<button class="danger" onClick=${confirm}>${yes}</button></div>`}

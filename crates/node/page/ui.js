@@ -10,12 +10,10 @@ export function renderPage(tree) {
 }
 
 /** @param {{title: unknown, children?: unknown}} props */
-export function Header({ title, children }) {
-  return html`<header class="top">
-    <h1><img src=${new URL("icon.svg", import.meta.url)} alt="" width="28" height="28" />${title}</h1>
-    ${children}
-  </header>`;
-}
+export const Header = ({ title, children }) => html`<header class="top">
+  <h1><img src=${new URL("icon.svg", import.meta.url)} alt="" width="28" height="28" />${title}</h1>
+  ${children}
+</header>`;
 
 /**
  * The main part of a page. It takes the focus when `view` changes, since the link or form that had it is gone.

@@ -45,7 +45,7 @@ export function Update() {
   const toggle = () => ask("v1/update", { allow: isAllowed ? null : waiting.version });
   return html`<${Card} id="update" title="Updates">
     <p>This board runs version <b>${version}</b>. ${isTrusting && POLICIES[canSwitch ? (automatic ? "auto" : "notify") : policy]}</p>
-    <${Outcome} tone=${tone} text=${text} />
+    <${Outcome} ...${{ tone, text }} />
     ${
       (waiting?.can_allow || isAllowed) &&
       !installing &&
