@@ -18,13 +18,11 @@ const BARS_MIN = 12;
 const UNREGISTERED = ["ending", "ended", "not_sent", "refused"];
 
 /** @param {{id: string, title: string, value: unknown, unit?: unknown, notes?: unknown[]}} props */
-export function Figure({ id, title, value, unit, notes = [] }) {
-  return html`<div id=${id}>
-    <dt>${title}</dt>
-    <dd class="figure">${value} ${unit && html`<span class="unit">${unit}</span>`}</dd>
-    ${notes.map((it) => it && html`<dd class="soft small">${it}</dd>`)}
-  </div>`;
-}
+export const Figure = ({ id, title, value, unit, notes = [] }) => html`<div id=${id}>
+  <dt>${title}</dt>
+  <dd class="figure">${value} ${unit && html`<span class="unit">${unit}</span>`}</dd>
+  ${notes.map((note) => note && html`<dd class="soft small">${note}</dd>`)}
+</div>`;
 
 /** A word that stands before a figure. @param {string} text */
 export const qualifier = (text) => html`<span class="unit">${text} </span>`;
@@ -102,16 +100,14 @@ export function Chart({ payouts, unit }) {
   const format = (/** @type {number} */ amount) => `${roughCoins(amount.toFixed(8))} ${unit}`;
   const [first, last] = [bars[0], bars[bars.length - 1]].map(dateOf);
   const spare = Array.from({ length: Math.max(0, BARS_MIN - bars.length) }, () => html`<i class="spare" />`);
+  const columns = bars.map((payout) => {
+    if (payout.amount === null) return html`<i class="unknown" title="${dateOf(payout)}: unknown" />`;
+    const amount = Number(payout.amount);
+    return html`<i style=${{ height: `${(100 * amount) / highest}%` }} title="${dateOf(payout)}: ${format(amount)}" />`;
+  });
   return html`<div id="chart" role="img" aria-label="${count(bars.length, "payout")} of up to ${format(highest)}">
     ${hint(format(highest))}
-    <div class="bars">
-      ${spare}
-      ${bars.map((payout) =>
-        payout.amount === null
-          ? html`<i class="unknown" title="${dateOf(payout)}: unknown" />`
-          : html`<i style=${{ height: `${(100 * Number(payout.amount)) / highest}%` }} title="${dateOf(payout)}: ${format(Number(payout.amount))}" />`,
-      )}
-    </div>
+    <div class="bars">${spare}${columns}</div>
     ${legend(spare.length > 0 ? "" : first, last)}
   </div>`;
 }
@@ -162,8 +158,8 @@ export function PayoutRow({ payout, parts = [], unit }) {
   </details></li>`;
 }
 
-/** @param {{income: Income}} props */
-export function Payouts({ income: { unit, total, missing, last } }) {
+/** @param {Income} props */
+export function Payouts({ unit, total, missing, last }) {
   const { network } = useOverview();
   const [limit, setLimit] = useState(ROWS_AT_FIRST);
   const { Button, problem } = useControls();
@@ -182,7 +178,7 @@ export function Payouts({ income: { unit, total, missing, last } }) {
     ${rows.length > limit && html`<button id="all-payouts" onClick=${() => setLimit(Infinity)}>Show all</button>`}
     ${answer?.unlisted > 0 && hint(`The total also has ${count(answer.unlisted, "older payout")}.`)}
     ${hint("Days are in UTC.")}
-    <${TaxExport} unit=${unit} payouts=${payouts} />
+    <${TaxExport} ...${{ unit, payouts }} />
   <//>`;
 }
 
@@ -199,11 +195,9 @@ function Period({ id, title, shares }) {
   return html`<${Figure} id=${id} title=${title} value="${Number(percent.toPrecision(3))} %" notes=${[presence]} />`;
 }
 
-/** @param {{shares: Masternode["shares"]}} props */
-export function Share({ shares }) {
-  return html`<${Card} id="share" title="Your share of the rewards">
-    <dl class="pair"><${Period} id="today" title="Today" shares=${shares.today} /><${Period} id="week" title="Last 7 days" shares=${shares.week} /></dl>
-    ${shares.week?.paid_to.map((it) => html`<p class="payee small">Earned for <code>${it}</code></p>`)}
-    ${hint("It grows with your weight, and with the time for which this board runs. Days are in UTC.")}
-  <//>`;
-}
+/** @param {Masternode["shares"]} props */
+export const Share = ({ today, week }) => html`<${Card} id="share" title="Your share of the rewards">
+  <dl class="pair"><${Period} id="today" title="Today" shares=${today} /><${Period} id="week" title="Last 7 days" shares=${week} /></dl>
+  ${week?.paid_to.map((address) => html`<p class="payee small">Earned for <code>${address}</code></p>`)}
+  ${hint("It grows with your weight, and with the time for which this board runs. Days are in UTC.")}
+<//>`;

@@ -116,32 +116,34 @@ export function MasternodeHome({ live, overview }) {
     const isShown = (/** @type {Reason} */ it) =>
       (it.title === summary.title && !hasTrouble) || it.code === "quorum_thin";
     const needs = findNeeds({ ...overview, reasons: reasons.filter((it) => !isShown(it)) }, facts, true);
-    const share = hasShares(masternode) && html`<${Share} key="share" shares=${shares} />`;
+    const share = hasShares(masternode) && html`<${Share} key="share" ...${shares} />`;
     return [
       html`
         ${hasTrouble && (stage !== "active" || reasons.length < overview.reasons.length) && html`<p id="standing" class="card"><b>${summary.title}</b>${summary.lines.join(" ")}</p>`}
         ${!isRegistered && cause !== "voided" && cause !== "restored" && html`<${Registering} key="steps" ...${props} />`}
-        ${shares.income?.last && html`<${Payouts} key="payouts" income=${shares.income} />`}
+        ${shares.income?.last && html`<${Payouts} key="payouts" ...${shares.income} />`}
         ${!shares.income?.last && share}`,
       html`
-        ${!needs.isEmpty && html`<${Needs} needs=${needs} facts=${facts} />`}
+        ${!needs.isEmpty && html`<${Needs} ...${{ needs, facts }} />`}
         ${shares.income?.last && share}
         <${Registered} key="entry" ...${props} />`,
     ];
   }
   const age = live.error || error ? "old" : "";
+  const banner = hasTrouble
+    ? html`<${Health} live=${{ ...live, overview: { ...overview, reasons } }} />`
+    : html`<${Banner} ...${addLaunch(summary, overview)} />`;
+  const income = masternode?.shares.income;
+  const earnings = html`<div class="view ${age}"><${Earnings} ...${{ income, masternode }} /></div>`;
+  const cards = masternode && columns(masternode).map((column) => html`<div>${column}</div>`);
   return html`
-    ${hasTrouble ? html`<${Health} live=${{ ...live, overview: { ...overview, reasons } }} />` : html`<${Banner} ...${addLaunch(summary, overview)} />`}
+    ${banner}
     ${!live.error && problem}
     <${Restoring} />
     <${OwnNotices} />
     ${overview.access === "none" && html`<div class="view"><${LogIn} /></div>`}
-    ${masternode?.shares.income === null && caution(NO_INCOME)}
-    ${
-      masternode?.shares.income &&
-      (hasShares(masternode) || masternode.shares.income.last) &&
-      html`<div class="view ${age}"><${Earnings} income=${masternode.shares.income} masternode=${masternode} /></div>`
-    }
-    ${masternode && html`<div class="view columns ${age}">${columns(masternode).map((cards) => html`<div>${cards}</div>`)}</div>`}
+    ${income === null && caution(NO_INCOME)}
+    ${income && (hasShares(masternode) || income.last) && earnings}
+    ${cards && html`<div class="view columns ${age}">${cards}</div>`}
   `;
 }
