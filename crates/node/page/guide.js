@@ -7,7 +7,7 @@ import { expected } from "./format.js";
 import { useOverview, usePolled } from "./live.js";
 import { QrCode } from "./qr.js";
 import { AddressForm, CoinTransaction, Command, GivenForm, WalletField, useMasternode } from "./registration.js";
-import { Checklist } from "./steps.js";
+import { Checklist, countDone } from "./steps.js";
 import { CONFIGURED, Confirm, Field, IfWriting, Outcome, Switch, typed, useControls } from "./tools.js";
 import { Card, Fold, Problem, caption, caution, hint, html, useState } from "./ui.js";
 
@@ -15,6 +15,7 @@ import { Card, Fold, Problem, caption, caution, hint, html, useState } from "./u
 /** @import { Props } from "./registration.js" */
 /** @typedef {{weight?: number, reward?: string, old_node?: string}} Choices */
 /** @typedef {{choices: Choices, onChoose: (choices: Choices, isTyping?: boolean) => void}} Answers */
+/** @typedef {Props & Answers & {kind: string, change: Change | null}} Asking */
 
 /** @type {Record<string, {title: string, about: string}>} */
 const KINDS = {
@@ -25,6 +26,7 @@ const KINDS = {
   leave: { title: "Leave", about: "End your registration" },
 };
 const WEIGHTS = [1, 2, 3];
+const RESTORE_INSTEAD = html`If the old board is off for good and you have its backup, <a href="#/settings/start-over">restore that</a> instead. It costs no fee.`;
 
 /**
  * The first line of *My node* while a change is under way or proposed.
@@ -48,11 +50,12 @@ function Menu({ masternode: { transaction } }) {
   <//>`;
 }
 
-/** @param {{change: Change}} props */
-function Costs({ change }) {
-  return html`<dl id="costs" class="stack">
-    ${change.costs.map(({ id, label, text }) => html`<div data-cost=${id}><dt class="soft small">${label}</dt><dd>${text}</dd></div>`)}
-  </dl>`;
+/** @param {Change} props */
+function Costs({ costs }) {
+  const rows = costs.map(
+    ({ id, label, text }) => html`<div data-cost=${id}><dt class="soft small">${label}</dt><dd>${text}</dd></div>`,
+  );
+  return html`<dl id="costs" class="stack">${rows}</dl>`;
 }
 
 /**
@@ -63,31 +66,31 @@ function TextQuestion({ name, label, choices, onChoose }) {
   const { Form, Button } = useControls();
   const onInput = typed((text) => onChoose({ [name]: text }, true));
   return html`<${Form} id="question" action=${async () => onChoose(choices)}>
-    <${Field} name=${name} label=${label} required value=${choices[name] ?? ""} onInput=${onInput} />
+    <${Field} ...${{ name, label }} required value=${choices[name] ?? ""} onInput=${onInput} />
     <${Button}>Show what it costs<//>
   <//>`;
 }
 
 /**
  * A collateral of Bitcoin's relatives has no owner that would lead to its node, so the holder names the node.
- * @param {Props & Answers & {change: Change | null}} props
+ * @param {Asking} props
  */
 function OldBoardQuestion({ masternode, change, choices, onChoose }) {
-  const boards = masternode.old_boards.filter((it) => it.is_registered);
+  const boards = masternode.old_boards.filter((board) => board.is_registered);
   const buttons = boards.map(
-    ({ address, weight, is_running }) =>
-      html`<button value=${address} aria-pressed=${address === change?.old_node} onClick=${() => onChoose({ old_node: address })}>
-        ${address.slice(0, 10)}…, weight ${weight}, ${is_running ? "running" : "silent"}
-      </button>`,
+    ({ address, weight, is_running }) => html`<button value=${address} aria-pressed=${address === change?.old_node}
+      onClick=${() => onChoose({ old_node: address })}>
+      ${address.slice(0, 10)}…, weight ${weight}, ${is_running ? "running" : "silent"}
+    </button>`,
   );
   return html`
     ${boards.length > 1 && html`<div class="stack" role="group" aria-label="The old board">${buttons}</div>`}
     <${Fold} title="Name another old board">
-      <${TextQuestion} name="old_node" label="Its address, as the list of members shows it" choices=${choices} onChoose=${onChoose} />
+      <${TextQuestion} name="old_node" label="Its address, as the list of members shows it" ...${{ choices, onChoose }} />
     <//>`;
 }
 
-/** What the holder has to say before a change of this kind can be planned. @param {Props & Answers & {kind: string, change: Change | null}} props */
+/** What the holder has to say before a change of this kind can be planned. @param {Asking} props */
 function Question({ kind, ...props }) {
   const { masternode, change, onChoose } = props;
   if (kind === "reward") {
@@ -95,9 +98,9 @@ function Question({ kind, ...props }) {
   }
 
   if (kind === "top_up") {
-    const higher = WEIGHTS.filter((it) => it > (masternode.registration.entry?.weight ?? 0));
-    const options = Object.fromEntries(higher.map((it) => [it, { title: `Weight ${it}` }]));
-    const choose = (/** @type {string} */ it) => onChoose({ weight: Number(it) });
+    const higher = WEIGHTS.filter((weight) => weight > (masternode.registration.entry?.weight ?? 0));
+    const options = Object.fromEntries(higher.map((weight) => [weight, { title: `Weight ${weight}` }]));
+    const choose = (/** @type {string} */ key) => onChoose({ weight: Number(key) });
     return (
       higher.length > 1 &&
       html`<${Switch} label="Weight" options=${options} chosen=${String(change?.weight)} onChoose=${choose} />`
@@ -106,7 +109,25 @@ function Question({ kind, ...props }) {
   return kind !== "leave" && masternode.wallet && masternode.transaction && html`<${OldBoardQuestion} ...${props} />`;
 }
 
-/** What a change would cost, and the button that begins it. @param {Props & {kind: string, proposed: Change | null}} props */
+/**
+ * What a change would cost, and the button that begins it.
+ * @param {Props & {change: Change | null, order: object}} props
+ */
+function Offer({ change, order, onSaved }) {
+  const { Button, problem } = useControls();
+  async function begin() {
+    await ask("v1/masternode/change", order);
+    onSaved();
+    location.hash = "#/change";
+  }
+  if (!change) return problem;
+  return html`<p><b>${change.headline}.</b> ${change.summary}</p>
+    <${Costs} ...${change} />
+    <${IfWriting}><${Button} id="begin" class="primary" action=${begin}>Show the first step<//><//>
+    ${problem}`;
+}
+
+/** @param {Props & {kind: string, proposed: Change | null}} props */
 function Preview({ kind, proposed, ...props }) {
   const { masternode, onSaved } = props;
   const proposedReward = kind === "reward" && proposed?.reward;
@@ -132,24 +153,16 @@ function Preview({ kind, proposed, ...props }) {
     3,
     JSON.stringify(masternode.given),
   );
-  /** @type {Change | null} */
   const change = error ? null : answer;
 
-  const { Button, problem } = useControls();
-  async function begin() {
-    await ask("v1/masternode/change", order);
-    onSaved();
-    location.hash = "#/change";
-  }
-  const needsAddress = error?.code === "no_address";
+  const address = html`<p>First enter the address that you gave the old board.</p><${AddressForm} ...${props} />`;
+  const question = html`<${Question} ...${props} ...${{ kind, change, choices }} onChoose=${choose} />
+    <${Problem} error=${isTyping ? null : error} />`;
   const isForDeadCard = kind === "new_board" && masternode.transaction;
-
   return html`<${Card} id="preview" title=${KINDS[kind].title}><div class="stack">
-    ${needsAddress ? html`<p>First enter the address that you gave the old board.</p><${AddressForm} ...${props} />` : html`<${Question} ...${props} kind=${kind} change=${change} choices=${choices} onChoose=${choose} /><${Problem} error=${isTyping ? null : error} />`}
-    ${change && html`<p><b>${change.headline}.</b> ${change.summary}</p>`}
-    ${change && html`<${Costs} change=${change} /><${IfWriting}><${Button} id="begin" class="primary" action=${begin}>Show the first step<//><//>`}
-    ${problem}
-    ${isForDeadCard && html`<p class="soft small">If the old board is off for good and you have its backup, <a href="#/settings/start-over">restore that</a> instead. It costs no fee.</p>`}
+    ${error?.code === "no_address" ? address : question}
+    <${Offer} ...${{ change, order, onSaved }} />
+    ${isForDeadCard && hint(RESTORE_INSTEAD)}
   </div><//>`;
 }
 
@@ -160,7 +173,7 @@ function OpenStep({ step, change, wallet }) {
 
   const fields = step.fields.map(({ id, label, text }) =>
     id === "command"
-      ? html`<${Command} text=${text} wallet=${wallet} />`
+      ? html`<${Command} ...${{ text, wallet }} />`
       : html`<${WalletField} id=${id} label=${label} rows=${Math.ceil(text.length / 28)} text=${text} />`,
   );
   const showsOutputs = step.id !== "end" && Boolean(wallet?.choices.length);
@@ -228,7 +241,7 @@ function Progress({ change, masternode, onSaved }) {
     location.hash = "#/home";
   }
 
-  const open = change.steps.find((it) => !it.is_done);
+  const open = change.steps.find((step) => !step.is_done);
   const openStep = isUnsaved
     ? html`<${Outcome} tone="warn" text="Save the address that you have typed. The step then appears here." />`
     : html`<${OpenStep} step=${open} change=${change} wallet=${masternode.wallet} />`;
@@ -238,22 +251,21 @@ function Progress({ change, masternode, onSaved }) {
     isDone: step.is_done,
     body: step === open && openStep,
   }));
-  const aside = `${steps.filter((it) => it.isDone).length} of ${steps.length} done`;
-  const isToSwitchOff = steps.some((it) => it.id === "switch_off");
+  const isToSwitchOff = steps.some((step) => step.id === "switch_off");
 
-  const hasSent = steps.some((it) => it.isDone && it.id !== "add_coins");
+  const hasSent = steps.some((step) => step.isDone && step.id !== "add_coins");
   const [stop, yes] = hasSent ? ["Close this guide", "Yes, close it"] : ["Call it off", "Yes, call it off"];
 
   const result = html`<${Outcome} tone="good" text=${change.summary} />
     <${IfWriting}><${Button} id="close" class="primary" action=${close}>Close<//><//>`;
   const waysOut = html`
     ${isToSwitchOff && html`<${SwitchOffAlert} />`}
-    <${Fold} title="What it costs"><${Costs} change=${change} /><//>
+    <${Fold} title="What it costs"><${Costs} ...${change} /><//>
     ${change.kind === "reward" && html`<${IfWriting}>${correction}<//>`}
     <${IfWriting}><div class="fields"><${Confirm} text=${stop} yes=${yes} onYes=${() => run(close)}>
       <p>This takes back no transaction. If you have sent one, go on with the steps, or the board may earn nothing.</p>
     <//></div><//>`;
-  return html`<${Card} id="progress" title=${change.headline} aside=${aside}><div class="stack">
+  return html`<${Card} id="progress" title=${change.headline} aside=${countDone(steps)}><div class="stack">
     <${Checklist} steps=${steps} />
     ${change.is_done ? result : waysOut}
     ${problem}

@@ -67,13 +67,11 @@ export function Home({ live }) {
   const logIn = isGuest && html`<${LogIn} key="login" />`;
   const homes = html`<${Members} key="homes" />`;
   const added = SCREENS.map(({ id, HomeCard }) => HomeCard && html`<${HomeCard} key=${id} facts=${facts} />`);
-  const needsCard = !isGuest && !needs.isEmpty && html`<${Needs} key="needs" needs=${needs} facts=${facts} />`;
+  const needsCard = !isGuest && !needs.isEmpty && html`<${Needs} key="needs" ...${{ needs, facts }} />`;
   /** A phone shows the second column below the first. */
   function columns() {
     const joining =
-      code &&
-      code !== "join_expired" &&
-      html`<${Joining} code=${code} admission=${facts.status?.admission} ownKey=${facts.status?.public_key} now=${overview.time} />`;
+      code && code !== "join_expired" && html`<${Joining} code=${code} status=${facts.status} now=${overview.time} />`;
     if (isOutside) return [[joining], [logIn]];
     if (isAlone && stepsCard) return [[stepsCard], [needsCard, homes, ...added]];
     const tasks = [logIn, needsCard, stepsCard];

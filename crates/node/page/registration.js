@@ -5,13 +5,14 @@
 import { ask } from "./api.js";
 import { coins, expected } from "./format.js";
 import { useOverview, usePolled } from "./live.js";
-import { Checklist } from "./steps.js";
+import { Checklist, countDone } from "./steps.js";
 import { QrCode } from "./qr.js";
 import { CONFIGURED, Field, IfWriting, Outcome, Switch, download, useControls } from "./tools.js";
 import { Card, Copyable, Fold, caption, hint, html, useRef, useState } from "./ui.js";
 
 /** @import { Masternode, Transaction } from "./types.js" */
 /** @typedef {{masternode: Masternode, onSaved: (answer?: Masternode) => void}} Props */
+/** @typedef {NonNullable<Masternode["wallet"]>} Wallet */
 
 /** The verdicts on a transaction that say nothing against sending it. */
 const UNJUDGED = ["unchecked", "no_owner"];
@@ -31,7 +32,9 @@ export function useMasternode() {
 export function GivenForm({ id, onSaved, children }) {
   const { Form, Button, problem } = useControls();
   const save = (/** @type {object} */ values) => ask("v1/masternode", values).then(onSaved);
-  return html`<${IfWriting}><${Form} id=${id} action=${save}>${children}${problem}<${Button} class="primary">Save<//><//><//>`;
+  return html`<${IfWriting}><${Form} id=${id} action=${save}>
+    ${children}${problem}<${Button} class="primary">Save<//>
+  <//><//>`;
 }
 
 /** @param {Props} props */
@@ -48,8 +51,8 @@ export function AddressForm({ masternode: { given, transaction, register_with, w
     : html`${field("owner", owner, !register_with)}
         <${Fold} title="Reward address and IP address" open=${Boolean(given.reward || given.ip)}>
           ${field("reward", reward)}
-          <${Field} name="ip" defaultValue=${given.ip ?? ""} placeholder=${transaction?.ip_source === "peers" ? transaction.ip : "None"}
-            label="IP address to publish on the coin's chain, for ever" />
+          <${Field} name="ip" defaultValue=${given.ip ?? ""} label="IP address to publish on the coin's chain, for ever"
+            placeholder=${transaction?.ip_source === "peers" ? transaction.ip : "None"} />
         <//>`;
   return html`<${GivenForm} id="addresses" onSaved=${onSaved}>${fields}<//>`;
 }
@@ -70,28 +73,27 @@ function Addresses({ isNeeded, onEdit, ...props }) {
   }
   function onInput() {
     const fields = [...(frame.current?.querySelectorAll("input") ?? [])];
-    onEdit?.(fields.some((it) => it.value !== it.defaultValue));
+    onEdit?.(fields.some((field) => field.value !== field.defaultValue));
   }
   const form = html`<${AddressForm} ...${props} onSaved=${onSaved} />`;
-  return html`<div tabindex="-1" ref=${frame} onInput=${onInput}>
-    ${
-      isNeeded
-        ? form
-        : html`<${Fold} id="change" key=${JSON.stringify(given)} title="${given.owner || given.reward ? "Correct the" : "Enter the"} addresses that this board expects">
-            ${!transaction && hint("The board warns you if the registration has others. This changes nothing on the ledger.")}${form}
-          <//>`
-    }
-  </div>`;
+  const title = `${given.owner || given.reward ? "Correct" : "Enter"} the addresses that this board expects`;
+  const folded = html`<${Fold} id="change" key=${JSON.stringify(given)} title=${title}>
+    ${!transaction && hint("The board warns you if the registration has others. This changes nothing on the ledger.")}${form}
+  <//>`;
+  return html`<div tabindex="-1" ref=${frame} onInput=${onInput}>${isNeeded ? form : folded}</div>`;
 }
 
 /** @param {{id: string, label: string, rows: number, text: string}} props */
-export function WalletField({ id, label, rows, text }) {
-  return html`<div class="wallet-field" id=${id}>${caption(label)}<${Copyable} key=${text} label=${label} rows=${rows} text=${text} /></div>`;
-}
+export const WalletField = ({ id, label, rows, text }) => html`<div class="wallet-field" id=${id}>
+  ${caption(label)}<${Copyable} key=${text} ...${{ label, rows, text }} />
+</div>`;
 
-/** @param {{operation: string, data: string, link: string | null}} props */
-function WalletFields({ operation, data, link }) {
+/** @param {{operation: string, data: string, command: string | null, masternode: Masternode}} props */
+function Instructions({ operation, data, command, masternode: { wallet, link } }) {
+  if (wallet?.coin) return html`<${CoinTransaction} wallet=${wallet} />`;
+  if (command) return html`<${Command} text=${command} wallet=${wallet} />`;
   return html`
+    <p>With your wallet, send 0 coins from that address to itself, with these two fields:</p>
     <${WalletField} id="operation" label="Operation" rows=${1} text=${operation} />
     <${WalletField} id="data" label="Data" rows=${data.length > 70 ? 5 : 3} text=${data} />
     ${link && html`<${WalletField} id="link" label="Or both as a link for Bismuth's wallets" rows=${5} text=${link} />`}
@@ -99,21 +101,22 @@ function WalletFields({ operation, data, link }) {
   `;
 }
 
-/** Where to get the wallet tool, and how to check it. @param {{release?: NonNullable<Masternode["wallet"]>["release"]}} props */
+/** Where to get the wallet tool, and how to check it. @param {Partial<Wallet>} props */
 function ToolSource({ release }) {
   const [tool, description, signatures] = ["hypernode-wallet", "release.toml", "release.toml.minisig"].map((name) =>
     release
       ? html`<a href="${release.url}/${name}" target="_blank" rel="noreferrer">${name}</a>`
       : html`<code>${name}</code>`,
   );
-  return html`<p id="tool-source">
-      Download ${tool} from the coin's release${release ? html` at <code>${release.url}</code>` : ", which the coin's own site links to"}.
-    </p>
+  const where = release ? html` at <code>${release.url}</code>` : ", which the coin's own site links to";
+  const keys = release?.keys.map((key) => html`<code>${key}</code> `);
+  return html`<p id="tool-source">Download ${tool} from the coin's release${where}.</p>
     <${Fold} id="tool-check" title="Check its signature"><div class="stack">
       <p>Download ${description} and ${signatures} into the same folder. Take the publishers' keys from the coin's own site.</p>
-      <${WalletField} id="verify" label="This must succeed with one of them as KEY" rows=${2} text="minisign -Vm release.toml -P KEY && sha256sum hypernode-wallet" />
+      <${WalletField} id="verify" label="This must succeed with one of them as KEY" rows=${2}
+        text="minisign -Vm release.toml -P KEY && sha256sum hypernode-wallet" />
       <p>The sum that it prints must be the <code>wallet_sha256</code> in release.toml.</p>
-      ${release && html`<p class="soft small">This board knows these keys: ${release.keys.map((key) => html`<code>${key}</code> `)}</p>`}
+      ${release && hint(["This board knows these keys: ", keys])}
     </div><//>`;
 }
 
@@ -134,24 +137,25 @@ export function Command({ text, wallet }) {
 
 /**
  * The two ways to register on one of Bitcoin's relatives.
- * @param {{wallet: NonNullable<Masternode["wallet"]>, weight?: number, offersTool?: boolean}} props
+ * @param {{wallet: Wallet, weight?: number, offersTool?: boolean}} props
  */
 export function CoinTransaction({ wallet, weight = 1, offersTool = true }) {
   const [chosen, choose] = useState(String(weight - 1));
   const { amount, payload, command } = wallet.choices[Number(chosen)];
-  const options = wallet.choices.map((it) => ({ title: `Weight ${it.weight}` }));
+  const options = wallet.choices.map((choice) => ({ title: `Weight ${choice.weight}` }));
   const tool = html`<${Fold} id="tool" title="Or let our tool do it"><div class="stack">
     <p>The collateral stays in your wallet, where the tool locks it.</p>
     <${Command} text=${command} wallet=${wallet} />
     ${hint("For a cold or watch-only wallet, add --psbt FILE. Sign that file offline, and send it with your wallet.")}
   </div><//>`;
   return html`
-    <${Switch} label="Weight" options=${options} chosen=${chosen} onChoose=${choose} />
+    <${Switch} label="Weight" ...${{ options, chosen }} onChoose=${choose} />
     <p>Send one transaction with these two outputs, in any order. The coins go to a new address of your wallet, and the fee must not be taken from them. Then lock or freeze that coin, so that no payment spends it.</p>
     <${WalletField} id="amount" label="Exact amount, in whole ${wallet.unit}" rows=${1} text=${amount} />
     <${WalletField} id="payload" label="OP_RETURN in hex, with 0 coins" rows=${5} text=${payload} />
     <${Fold} id="electrum" title="In Electrum"><div class="stack">
-      <${WalletField} id="lines" label="For Pay to many. Put in your address" rows=${6} text=${`ADDRESS, ${amount}\nscript(OP_RETURN ${payload}), 0`} />
+      <${WalletField} id="lines" label="For Pay to many. Put in your address" rows=${6}
+        text=${`ADDRESS, ${amount}\nscript(OP_RETURN ${payload}), 0`} />
       ${hint(`First set its base unit to whole ${wallet.unit}, since it counts in thousandths.`)}
     </div><//>
     ${offersTool && tool}
@@ -159,24 +163,22 @@ export function CoinTransaction({ wallet, weight = 1, offersTool = true }) {
 }
 
 /** @param {Props & {transaction: Transaction}} props */
-function Send({ transaction, masternode: { wallet, link }, onSaved }) {
-  const { verdict, message, command, data, collateral, missing } = transaction;
+function Send({ transaction, masternode, onSaved }) {
+  const { wallet } = masternode;
+  const { verdict, message, data, collateral, missing } = transaction;
   // With coins missing, a registration may still be accepted, but with less weight.
   const tone = verdict === "ok" && !missing ? "good" : UNJUDGED.includes(verdict) ? "idle" : "warn";
-  const fields = wallet?.coin
-    ? html`<${CoinTransaction} wallet=${wallet} />`
-    : command
-      ? html`<${Command} text=${command} wallet=${wallet} />`
-      : html`<p>With your wallet, send 0 coins from that address to itself, with these two fields:</p><${WalletFields} ...${transaction} link=${link} />`;
+  let body = html`<${Instructions} ...${transaction} masternode=${masternode} />`;
+  if (data === null) {
+    body = html`<${GivenForm} id="ip" onSaved=${onSaved}>
+      <${Field} name="ip" required label="Your public IPv4 address, as your router shows it" />
+    <//>`;
+  } else if (tone === "warn") {
+    body = html`<${Fold} id="anyway" title="Show the transaction anyway"><div class="stack">${body}</div><//>`;
+  }
   return html`<div id="transaction" class="stack" data-verdict=${verdict}>
     <${Outcome} tone=${tone} text=${!(wallet && verdict === "ok") && message} />
-    ${
-      data === null
-        ? html`<${GivenForm} id="ip" onSaved=${onSaved}><${Field} name="ip" required label="Your public IPv4 address, as your router shows it" /><//>`
-        : tone === "warn"
-          ? html`<${Fold} id="anyway" title="Show the transaction anyway"><div class="stack">${fields}</div><//>`
-          : fields
-    }
+    ${body}
     ${hint(`Each ${coins(collateral)} coins give a weight of 1, up to 3. They stay ${wallet ? "yours" : "in your wallet"}. If you spend them, the registration ends.`)}
   </div>`;
 }
@@ -223,8 +225,7 @@ export function Registering(props) {
     { id: "active", title: "This board earns", isDone: false, about: isSent && due },
     { id: "block", title: "It forges its first block", isDone: false },
   ];
-  const aside = `${steps.filter((it) => it.isDone).length} of ${steps.length} done`;
-  return html`<${Card} id="registering" title="Register this board" aside=${aside}>
+  return html`<${Card} id="registering" title="Register this board" aside=${countDone(steps)}>
     <${Checklist} steps=${steps} />
     ${!isSent && html`<p class="small"><a id="replaces" href="#/change">Does it replace a board that is broken or stolen?</a></p>`}
   <//>`;
@@ -234,19 +235,21 @@ export function Registering(props) {
 export function Registered(props) {
   const { address, registration, transaction, wallet, given, warnings } = props.masternode;
   const { entry, stage, voting } = registration;
+  if (!entry) return null;
+
   const needsAddresses =
-    !(given.owner || given.reward) || warnings.some((it) => /^(owner|reward)_differs/.test(it.code));
-  return (
-    entry &&
-    html`<${Card} id="registered" title=${stage === "ended" || stage === "ending" ? "What was registered" : "Registration"}>
-      <dl class="facts">
-        <dt>${wallet?.coin ? "Collateral" : "Owner"}</dt><dd><code>${entry.owner}</code></dd>
-        <dt>Rewards to</dt><dd>${entry.reward === entry.owner && !wallet?.coin ? "the owner" : html`<code>${entry.reward}</code>`}</dd>
-        <dt>Weight</dt><dd>${entry.weight}${voting && ", with a vote on seals"}</dd>
-        <dt>This board</dt><dd><code>${address}</code><br /><span class="soft">${entry.ip !== "0.0.0.0" && `at ${entry.ip}:${entry.port}`}</span></dd>
-      </dl>
-      ${!transaction && html`<div class="fields"><a class="button" id="to-guide" href="#/change">Change or end it</a></div>`}
-      ${!transaction && needsAddresses && html`<${Addresses} ...${props} />`}
-    <//>`
-  );
+    !(given.owner || given.reward) || warnings.some(({ code }) => /^(owner|reward)_differs/.test(code));
+  const title = stage === "ended" || stage === "ending" ? "What was registered" : "Registration";
+  const reward = entry.reward === entry.owner && !wallet?.coin ? "the owner" : html`<code>${entry.reward}</code>`;
+  return html`<${Card} id="registered" title=${title}>
+    <dl class="facts">
+      <dt>${wallet?.coin ? "Collateral" : "Owner"}</dt><dd><code>${entry.owner}</code></dd>
+      <dt>Rewards to</dt><dd>${reward}</dd>
+      <dt>Weight</dt><dd>${entry.weight}${voting && ", with a vote on seals"}</dd>
+      <dt>This board</dt>
+      <dd><code>${address}</code><br /><span class="soft">${entry.ip !== "0.0.0.0" && `at ${entry.ip}:${entry.port}`}</span></dd>
+    </dl>
+    ${!transaction && html`<div class="fields"><a class="button" id="to-guide" href="#/change">Change or end it</a></div>`}
+    ${!transaction && needsAddresses && html`<${Addresses} ...${props} />`}
+  <//>`;
 }

@@ -2,27 +2,32 @@
 
 import { expected, list } from "./format.js";
 import { HAS_MONITORS, withMonitors } from "./monitor-words.js";
-import { Card, Icon, hint, html, sentence } from "./ui.js";
+import { Card, Icon, caption, hint, html, sentence } from "./ui.js";
 
 /** @import { Facts } from "./needs.js" */
 /** @import { Admission, Overview } from "./types.js" */
 /** @typedef {{id: string, title: string, about?: unknown, body?: unknown, isDone: boolean, href?: string}} Step */
 
-/** @param {{steps: Step[]}} props */
-export function Checklist({ steps }) {
-  return html`<ol class="rows checklist">
-    ${steps.map(
-      ({ id, title, about, body, isDone, href }, index) => html`<li class=${isDone ? "done" : ""} data-step=${id}>
-        ${isDone ? html`<span class="mark" role="img" aria-label="Done"><${Icon} path="M6 12.5l4 4L18 8" /></span>` : html`<span class="mark">${index + 1}</span>`}
-        <div>
-          <p><b>${href && !isDone ? html`<a href=${href}>${title}</a>` : title}</b></p>
-          ${about && hint(about)}
-          ${body && html`<div class="body">${body}</div>`}
-        </div>
-      </li>`,
-    )}
-  </ol>`;
+/** @param {Step} step @param {number} index */
+function row({ id, title, about, body, isDone, href }, index) {
+  const mark = isDone
+    ? html`<span class="mark" role="img" aria-label="Done"><${Icon} path="M6 12.5l4 4L18 8" /></span>`
+    : html`<span class="mark">${index + 1}</span>`;
+  return html`<li class=${isDone ? "done" : ""} data-step=${id}>
+    ${mark}
+    <div>
+      <p><b>${href && !isDone ? html`<a href=${href}>${title}</a>` : title}</b></p>
+      ${about && hint(about)}
+      ${body && html`<div class="body">${body}</div>`}
+    </div>
+  </li>`;
 }
+
+/** @param {{steps: Step[]}} props */
+export const Checklist = ({ steps }) => html`<ol class="rows checklist">${steps.map(row)}</ol>`;
+
+/** @param {Step[]} steps */
+export const countDone = (steps) => `${steps.filter((step) => step.isDone).length} of ${steps.length} done`;
 
 /** @param {Admission} admission */
 function answers({ yes, no, waits_for, needed }) {
@@ -36,10 +41,11 @@ function answers({ yes, no, waits_for, needed }) {
 }
 
 /**
- * `code` is that of the health reason. Only a visitor who has logged in gets the `admission`.
- * @param {{code: string, admission?: Admission | null, ownKey?: string, now: number}} props
+ * `code` is that of the health reason. Only a visitor who has logged in gets the `status`.
+ * @param {{code: string, status?: Facts["status"], now: number}} props
  */
-export function Joining({ code, admission, ownKey, now }) {
+export function Joining({ code, status, now }) {
+  const { admission, public_key: ownKey } = status ?? {};
   const isAccepted = code === "join_accepted" || code === "join_admitted";
   const at = admission?.expected_at;
   // A time that has passed counts as now.
@@ -66,7 +72,7 @@ export function Joining({ code, admission, ownKey, now }) {
   }
   return html`<${Card} id="joining" title="Your request to join">
     <${Checklist} steps=${steps} />
-    ${ownKey && html`<p class="soft small">The members may ask you for this board's key: <code id="own-key">${ownKey}</code></p>`}
+    ${ownKey && hint(html`The members may ask you for this board's key: <code id="own-key">${ownKey}</code>`)}
   <//>`;
 }
 
@@ -115,7 +121,6 @@ export function nextSteps(overview, { status, membership, monitors, backup }) {
 
 /** @param {{steps: Step[], onHide: () => void}} props */
 export function NextSteps({ steps, onHide }) {
-  const done = steps.filter((it) => it.isDone).length;
-  const aside = html`<span class="soft small">${done} of ${steps.length} done <button class="quiet" onClick=${onHide}>Hide</button></span>`;
+  const aside = caption(html`${countDone(steps)} <button class="quiet" onClick=${onHide}>Hide</button>`);
   return html`<${Card} id="steps" title="Next steps" aside=${aside}><${Checklist} steps=${steps} /><//>`;
 }
