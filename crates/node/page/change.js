@@ -18,21 +18,20 @@ export function Changing() {
   if (state === "idle") return null;
   const hasFailed = state === "failed";
   if (!hasFailed) session.changedAt = Date.now();
-  const title = hasFailed
-    ? "Nothing was changed"
-    : code === "unreachable"
-      ? "Nobody answers yet"
-      : "The board is at work";
+  const title = code === "unreachable" ? "Nobody answers yet" : "The board is at work";
   const text =
     code === "unreachable"
       ? "Ask your friend whether their board is on, and its port is open. This board keeps trying, and runs as before until then."
       : (message ?? "This can take a few minutes, and ends with a restart. You can close this page meanwhile.");
-  return html`<${Card} id="changing" title=${title}>
+  const cancel = html`<${Button} action=${() => ask("v1/node", { action: "cancel" })}>
+    ${hasFailed ? "Close" : "Cancel"}
+  <//>`;
+  return html`<${Card} id="changing" title=${hasFailed ? "Nothing was changed" : title}>
     ${hasFailed ? html`<${Problem} error=${explain(answer)} />` : html`<p role="status">${sentence(text)}</p>`}
     <div class="fields">
       ${code === "monitors_unread" && html`<${Button} action=${() => change({ action: "skip_monitors" })}>Go on without them<//>`}
       ${hasFailed && html`<a class="button" href="#/settings">Try again</a>`}
-      ${state !== "restarting" && html`<${Button} action=${() => ask("v1/node", { action: "cancel" })}>${hasFailed ? "Close" : "Cancel"}<//>`}
+      ${state !== "restarting" && cancel}
     </div>
     ${problem}
   <//>`;
@@ -87,12 +86,14 @@ export function StartOver({ tab, isForLine }) {
     ? html`<p>A newer line of this network changes whom the board trusts. <b>Its key and its registration stay.</b></p>`
     : html`<p>This board ${order.new_key ? "gets a new key once you paste the join line" : "leaves its network, and joins another, starts a new one, or restores a backup"}. <b>${stays}</b></p>
       <p class="soft">${leftBehind} Make a new backup afterwards.</p>`;
-  const question = html`<${LastQuestion} order=${order} yes=${keepsKey ? "Yes, trust this line" : "Yes, start over"} onCancel=${() => setChoice({})}>
+  const question = html`<${LastQuestion} order=${order} yes=${keepsKey ? "Yes, trust this line" : "Yes, start over"}
+    onCancel=${() => setChoice({})}>
     ${caution(warning)}
   <//>`;
   const isForCoin = overview.public && (isForLine || order.new_key);
   const choice = html`<div hidden=${Boolean(wish)}>
-    <${SetupForm} host=${overview.members.find((it) => it.own)?.name} previewPath="v1/node/preview" ...${{ onSend, tab, isForCoin }} />
+    <${SetupForm} host=${overview.members.find((member) => member.own)?.name} previewPath="v1/node/preview"
+      ...${{ onSend, tab, isForCoin }} />
   </div>`;
   return html`<${Card} id="start-over" title=${keepsKey ? "New join line" : wish ? "Start over?" : "Start over"}>
       ${about}<${IfWriting}>${wish && question}<//>
@@ -106,7 +107,8 @@ export function Restart() {
   const { canWrite, reasons } = useOverview();
   if (canWrite && reasons.some((it) => it.code === "sign_state"))
     return html`<${Card} id="restart" title="Let this board vote again">
-      <${LastQuestion} order=${{ action: "sign_again" }} yes="No other board has this key" onCancel=${() => history.back()}>
+      <${LastQuestion} order=${{ action: "sign_again" }} yes="No other board has this key"
+        onCancel=${() => history.back()}>
         <p>Two boards with one key can break the network. If this one is a copy, erase the other one first.</p>
         <p>The board then asks all other members what it has signed. If none is left, <a href="#/settings/start-over">start over</a> instead.</p>
       <//>

@@ -47,21 +47,25 @@ function describeCost({ kind, subject }) {
  */
 function Vote({ text, decision, voted, hasWarning, cost, send }) {
   const vote = () => send("v1/votes", { decision, for: !voted });
-  if (voted || !(hasWarning || cost))
-    return html`<button class="vote ${voted ? "" : "primary"}" onClick=${vote}>${voted ? "Take my vote back" : text}</button>`;
+  if (voted) return html`<button class="vote " onClick=${vote}>Take my vote back</button>`;
+  if (!hasWarning && !cost) return html`<button class="vote primary" onClick=${vote}>${text}</button>`;
 
-  return html`<${Confirm} look="vote primary" text=${text} yes=${hasWarning ? `${text} despite the warning` : "Yes, cast my vote"} onYes=${vote}>
+  const yes = hasWarning ? `${text} despite the warning` : "Yes, cast my vote";
+  return html`<${Confirm} look="vote primary" text=${text} yes=${yes} onYes=${vote}>
     <p>${cost} Your vote may be the one that decides.</p>
   <//>`;
 }
 
-/** @param {{decision: Decision}} props */
-function Tally({ decision: { percent, needed, yes } }) {
-  return html`
-    <div class="tally" aria-hidden="true"><span style=${{ width: `${percent}%` }} /><i style=${{ left: `${needed}%` }} /></div>
-    <p class="soft small">${list(yes)} ${isOrAre(yes.length)} for it: ${percent}\u00a0% of the votes, and it needs ${needed}\u00a0%.${percent >= needed && " That is enough once the votes are sealed."}</p>
-  `;
-}
+/** @param {Decision} props */
+const Tally = ({ percent, needed, yes }) => html`
+  <div class="tally" aria-hidden="true">
+    <span style=${{ width: `${percent}%` }} /><i style=${{ left: `${needed}%` }} />
+  </div>
+  <p class="soft small">
+    ${list(yes)} ${isOrAre(yes.length)} for it: ${percent}\u00a0% of the votes, and it needs ${needed}\u00a0%.
+    ${percent >= needed && " That is enough once the votes are sealed."}
+  </p>
+`;
 
 /** @param {{request: JoinRequest, membership: Membership, send: Send}} props */
 function Request({ request, membership, send }) {
@@ -73,39 +77,35 @@ function Request({ request, membership, send }) {
   const isInviter = members.some((it) => it.address === own && it.name === invited_by);
   const voters = members.filter((it) => it.votes).map((it) => it.name ?? it.address);
   const warnings = [isTaken && replacing(name), decision?.warning].filter(Boolean).map(caution);
-  const decline = html`<${Confirm} name="decline" text="Decline" yes="Yes, decline" onYes=${() => send?.("v1/invitations", { action: "decline", public_key })}>
+  const decline = html`<${Confirm} name="decline" text="Decline" yes="Yes, decline"
+    onYes=${() => send?.("v1/invitations", { action: "decline", public_key })}>
     <p>The request then goes from this page, and ${name} is told. To ask again, ${name} needs a new invitation.</p>
   <//>`;
+  const admit = html`<${Vote} text="Admit" decision=${{ admit: { name, public_key, weight: 1 } }} voted=${voted}
+    hasWarning=${warnings.length > 0} send=${send} />`;
   return html`<li data-name=${name}>
     <p><b>${name}</b> asks to join</p>
-    <details class="soft small" open=${isTaken}><summary>Invited by ${invited_by} · <span class="opens">Show the key</span></summary><code>${public_key}</code></details>
-    ${decision && html`<${Tally} decision=${decision} />`}
+    <details class="soft small" open=${isTaken}>
+      <summary>Invited by ${invited_by} · <span class="opens">Show the key</span></summary><code>${public_key}</code>
+    </details>
+    ${decision && html`<${Tally} ...${decision} />`}
     ${isVoter ? warnings : hint(`You have no vote. It is up to ${list(voters)}.`)}
-    ${
-      send &&
-      html`<div class="fields">
-        ${isVoter && html`<${Vote} text="Admit" decision=${{ admit: { name, public_key, weight: 1 } }} voted=${voted} hasWarning=${warnings.length > 0} send=${send} />`}
-        ${!voted && (isVoter || isInviter) && decline}
-      </div>`
-    }
+    ${send && html`<div class="fields">${isVoter && admit}${!voted && (isVoter || isInviter) && decline}</div>`}
   </li>`;
 }
 
 /** @param {{decision: Decision, send: Send}} props */
 function Open({ decision, send }) {
   const warnings = [decision.replaces && replacing(decision.name), decision.warning].filter(Boolean).map(caution);
+  const key = decision.decision?.admit?.public_key ?? decision.subject;
+  const vote = html`<${Vote} text=${isLeaving(decision) ? `Let ${decision.subject} go` : "Vote for it"} send=${send}
+    ...${decision} cost=${describeCost(decision)} hasWarning=${warnings.length > 0} />`;
   return html`<li>
     <p><b>${title(decision)}</b></p>
-    ${decision.kind === "admit" && html`<p class="soft small">Key <code>${decision.decision?.admit?.public_key ?? decision.subject}</code></p>`}
-    <${Tally} decision=${decision} />
+    ${decision.kind === "admit" && hint(html`Key <code>${key}</code>`)}
+    <${Tally} ...${decision} />
     ${warnings}
-    ${
-      send &&
-      decision.decision &&
-      html`<div class="fields">
-        <${Vote} text=${isLeaving(decision) ? `Let ${decision.subject} go` : "Vote for it"} decision=${decision.decision} voted=${decision.voted} cost=${describeCost(decision)} hasWarning=${warnings.length > 0} send=${send} />
-      </div>`
-    }
+    ${send && decision.decision && html`<div class="fields">${vote}</div>`}
   </li>`;
 }
 
@@ -142,9 +142,7 @@ export function UpgradeVote({ send }) {
 }
 
 /** @param {{membership: Membership, send: Send}} props */
-export function Decisions({ membership, send }) {
-  return html`<ul class="rows" id="decisions">
-    ${membership.requests.map((it) => html`<${Request} key=${it.public_key} request=${it} membership=${membership} send=${send} />`)}
-    ${otherDecisions(membership).map((it) => html`<${Open} key="${title(it)} ${it.subject}" decision=${it} send=${(it.voted || hasVote(membership)) && send} />`)}
-  </ul>`;
-}
+export const Decisions = ({ membership, send }) => html`<ul class="rows" id="decisions">
+  ${membership.requests.map((request) => html`<${Request} key=${request.public_key} ...${{ request, membership, send }} />`)}
+  ${otherDecisions(membership).map((open) => html`<${Open} key="${title(open)} ${open.subject}" decision=${open} send=${(open.voted || hasVote(membership)) && send} />`)}
+</ul>`;

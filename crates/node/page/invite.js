@@ -22,18 +22,19 @@ function Line({ made: { invitation, key, until, is_private, endpoints }, network
   const share =
     "share" in navigator
       ? html`<button onClick=${() => navigator.share({ text }).catch(() => {})}>Share</button>`
-      : html`<a class="button" href="mailto:?subject=Invitation&body=${body}">Mail</a><a class="button" href="sms:?&body=${body}">Text message</a>`;
+      : html`<a class="button" href="mailto:?subject=Invitation&body=${body}">Mail</a>
+        <a class="button" href="sms:?&body=${body}">Text message</a>`;
+  const warning = html`<p class="note warn">
+    It leads to ${list(endpoints)}, so it works only in your home. For a friend elsewhere, open the port, enter your public address below, and invite again.
+  </p>`;
   return html`
     <p>Send this to one friend, who pastes it into their board's page. It is no. ${key.slice(0, 4)}, and works once, until ${end}.</p>
-    ${
-      is_private &&
-      html`<p class="note warn">
-        It leads to ${list(endpoints)}, so it works only in your home. For a friend elsewhere, open the port, enter your public address below, and invite again.
-      </p>`
-    }
+    ${is_private && warning}
     <${Copyable} label="The invitation" rows=${4} text=${text} />
     <div class="fields">${share}</div>
-    <${Fold} id="line-code" title="Show it as a QR code"><${QrCode} text=${invitation} label="QR code of the invitation" /><//>
+    <${Fold} id="line-code" title="Show it as a QR code">
+      <${QrCode} text=${invitation} label="QR code of the invitation" />
+    <//>
   `;
 }
 
@@ -42,21 +43,21 @@ function Router({ port: { state, number, local_ip, router_ip, is_mapped }, isPub
   const others = isPublic ? "other nodes" : "friends";
   if (state === "open")
     return html`<p>${isPublic ? "Other nodes" : "Friends"} can reach this board: its port is open.</p>`;
-  const why =
-    state === "other_node"
-      ? `Your router leads port ${number} to another board.`
-      : state
-        ? "Your router lets nobody through to this board."
-        : is_mapped
-          ? `Your router has agreed to let ${others} in, but nobody has tried it yet.`
-          : `Your router may keep ${others} from reaching this board.`;
+  function explain() {
+    if (state === "other_node") return `Your router leads port ${number} to another board.`;
+    if (state) return "Your router lets nobody through to this board.";
+    if (is_mapped) return `Your router has agreed to let ${others} in, but nobody has tried it yet.`;
+    return `Your router may keep ${others} from reaching this board.`;
+  }
+  const address =
+    router_ip && html` at <a href="http://${router_ip}" target="_blank" rel="noreferrer">${router_ip}</a>`;
   const need = isPublic
     ? "It earns its share with a closed port too, but each open one makes the network harder to break."
     : "One member with an open port is enough.";
-  return html`<p class=${state ? "note warn" : ""}>${why} ${need}</p>
+  return html`<p class=${state ? "note warn" : ""}>${explain()} ${need}</p>
     <${Fold} id="router" open=${!!state} title="How to open the port">
       <ol class="todo">
-        <li>Log in to your router${router_ip && html` at <a href="http://${router_ip}" target="_blank" rel="noreferrer">${router_ip}</a>`}. Its password is often on its label.</li>
+        <li>Log in to your router${address}. Its password is often on its label.</li>
         <li>Find <i>port forwarding</i>, also called <i>port sharing</i> or <i>virtual server</i>.</li>
         <li>Forward <b>TCP</b> port <b>${number}</b> to the same port of ${local_ip ? html`<b>${local_ip}</b>, which is ` : ""}this board.</li>
         <li>Let the router always give this board the same address.</li>
@@ -75,14 +76,23 @@ export function RouterCard() {
   <//>`;
 }
 
-/** @param {{open: Open, revoke: (open: Open) => void}} props */
-function Row({ open, revoke }) {
-  return html`<li class="item">
-    <p>${open.used_by ? html`Used by <b>${open.used_by}</b>` : "Not used yet"}<br />${caption(`No. ${open.key.slice(0, 4)}, until ${moment(open.until * 1000)}`)}</p>
-    <${Confirm} text="Revoke" label="Revoke no. ${open.key.slice(0, 4)}" yes="Revoke it" onYes=${() => revoke(open)}>
-      <p>${open.used_by ? `This ends the request of ${open.used_by}.` : "Nobody can join with it then."}</p>
-    <//>
-  </li>`;
+/** @param {{invitations: Open[], isRevoked: boolean, revoke: (open: Open) => void}} props */
+function OpenInvitations({ invitations, isRevoked, revoke }) {
+  if (invitations.length === 0 && !isRevoked) return null;
+  const rows = invitations.map((open) => {
+    const { key, used_by, until } = open;
+    const use = used_by ? html`Used by <b>${used_by}</b>` : "Not used yet";
+    return html`<li class="item" key=${key}>
+      <p>${use}<br />${caption(`No. ${key.slice(0, 4)}, until ${moment(until * 1000)}`)}</p>
+      <${Confirm} text="Revoke" label="Revoke no. ${key.slice(0, 4)}" yes="Revoke it" onYes=${() => revoke(open)}>
+        <p>${used_by ? `This ends the request of ${used_by}.` : "Nobody can join with it then."}</p>
+      <//>
+    </li>`;
+  });
+  return html`<${Card} id="invitations" title="Open invitations">
+    <ul class="rows">${rows}</ul>
+    <${Outcome} tone="good" text=${isRevoked && "The invitation is revoked."} />
+  <//>`;
 }
 
 export function Invite() {
@@ -114,27 +124,23 @@ export function Invite() {
       setRevoked(true);
       if (made?.key === key) setMade(null);
     });
+  const intro = html`<p>With an invitation, a friend's board can ask to join. The members then decide.</p>`;
   return html`<${Card} id="invite" title="Invite a friend">
       <div class="stack" aria-live="polite">
-        ${made ? html`<${Line} key=${made.invitation} made=${made} network=${network} />` : html`<p>With an invitation, a friend's board can ask to join. The members then decide.</p>`}
+        ${made ? html`<${Line} key=${made.invitation} ...${{ made, network }} />` : intro}
       </div>
       <${IfWriting}>
         <${Form} action=${invite}>
           <${Button} class=${made ? "" : "primary"}>${made ? "Make another invitation" : "Make an invitation"}<//>
           ${problem}
           <${Fold} open=${made?.is_private || !!error} title="Name your public address">
-            <${Field} name="address" inputmode="url" placeholder="anna.example.org" label="Your home's name or IP address on the internet, as your router shows it" />
+            <${Field} name="address" inputmode="url" placeholder="anna.example.org"
+              label="Your home's name or IP address on the internet, as your router shows it" />
           <//>
         <//>
       <//>
     <//>
     ${port && html`<${Card} id="port" title="Your router"><${Router} port=${port} /><//>`}
-    ${
-      (invitations.length > 0 || isRevoked) &&
-      html`<${Card} id="invitations" title="Open invitations">
-        <ul class="rows">${invitations.map((it) => html`<${Row} key=${it.key} open=${it} revoke=${revoke} />`)}</ul>
-        <${Outcome} tone="good" text=${isRevoked && "The invitation is revoked."} />
-      <//>`
-    }
+    <${OpenInvitations} ...${{ invitations, isRevoked, revoke }} />
     <${Problem} error=${revoking.error ?? listed.error} />`;
 }

@@ -38,16 +38,25 @@ function GoOn({ absent, isNew }) {
       <p>This board had only just joined, so it cannot go on without ${list(absent.map(title))}. Wait for them, or start over.</p>
       <div class="fields"><a class="button" href="#/settings/start-over">Start over</a></div>
     `;
-  const question = html`<${LastQuestion} order=${{ action: "go_on_without", gone: chosen.map((it) => it.address) }} yes="Yes, go on" onCancel=${() => setAsking(false)}>
+  const order = { action: "go_on_without", gone: chosen.map((member) => member.address) };
+  const question = html`<${LastQuestion} order=${order} yes="Yes, go on" onCancel=${() => setAsking(false)}>
     <p><b>Go on without ${names}?</b> Ask them first, since you cannot undo this. If their board still runs, there will be two networks, and it has to start over to come back.</p>
     <p>Every member who stays has to do the same on their own page. Afterwards make a new backup, and new invitations.</p>
     <p>Proofs of stamped files then have to be renewed. Check each one under <i>Data, Files</i>, and download the new one.</p>
   <//>`;
-  const button = html`<div class="fields"><button class="asks" onClick=${() => setAsking(true)}>Go on without ${names}…</button></div>`;
+  const button = html`<div class="fields">
+    <button class="asks" onClick=${() => setAsking(true)}>Go on without ${names}…</button>
+  </div>`;
+  const choices = absent.map(
+    (member) => html`<label class="choice">
+      <input type="checkbox" value=${title(member)} checked=${gone.includes(member.address)}
+        onChange=${() => toggle(member.address)} /> ${title(member)} is gone for good
+    </label>`,
+  );
   return html`
     <p>Without ${list(absent.map(title))}, nothing new can be saved, and nobody can join or be removed.</p>
     ${softText(`After a power cut or a dead line, just wait. If a board has died, its owner can restore their backup. Otherwise this board can go on, with all its ${withMonitors("monitors and ")}records.`)}
-    ${absent.length > 1 && absent.map((it) => html`<label class="choice"><input type="checkbox" value=${title(it)} checked=${gone.includes(it.address)} onChange=${() => toggle(it.address)} /> ${title(it)} is gone for good</label>`)}
+    ${absent.length > 1 && choices}
     ${chosen.length > 0 && (isAsking ? question : button)}`;
 }
 
@@ -58,17 +67,18 @@ function Row({ member, membership, vote }) {
   const tally =
     open && (open.percent >= open.needed ? "Is removed once the votes are sealed" : "The other voters have to agree");
   const voters = membership.members.filter((it) => it.votes).length;
+  const standing = member.votes ? "Has a vote" : "Has no vote";
+  function button() {
+    if (!vote) return null;
+    if (open?.voted) return html`<button onClick=${() => vote(false, member)}>Take my vote back</button>`;
+    return html`<${Confirm} text="Remove…" label="Remove ${name}" yes="Yes, remove ${name}" onYes=${() => vote(true, member)}>
+      <p>The ${withMonitors("monitors and ")}alerts of ${name} end. Coming back takes a new invitation. ${voters > 1 && "More than two thirds of the voters have to agree."}</p>
+      ${member.votes && voters <= 4 && caution("With fewer than four voters, all of them have to run.")}
+    <//>`;
+  }
   return html`<li class="item" data-name=${name}>
-    <p><b>${name}</b><br /><span class="soft small" role="status">${open?.voted ? tally : member.votes ? "Has a vote" : "Has no vote"}</span></p>
-    ${
-      vote &&
-      (open?.voted
-        ? html`<button onClick=${() => vote(false, member)}>Take my vote back</button>`
-        : html`<${Confirm} text="Remove…" label="Remove ${name}" yes="Yes, remove ${name}" onYes=${() => vote(true, member)}>
-            <p>The ${withMonitors("monitors and ")}alerts of ${name} end. Coming back takes a new invitation. ${voters > 1 && "More than two thirds of the voters have to agree."}</p>
-            ${member.votes && voters <= 4 && caution("With fewer than four voters, all of them have to run.")}
-          <//>`)
-    }
+    <p><b>${name}</b><br /><span class="soft small" role="status">${open?.voted ? tally : standing}</span></p>
+    ${button()}
   </li>`;
 }
 
@@ -83,10 +93,15 @@ export function ManageMembers() {
   const mayAct = canWrite && others.length < members.length;
   const isStalled = 3 * votes(absent) >= votes(all);
   const isNew = members.some((it) => it.address === own && it.state === "new");
-  return html`${mayAct && isStalled && html`<${Card} id="go-on" title="Is a board gone for good?"><${GoOn} absent=${absent} isNew=${isNew} /><//>`}
+  const goOn = html`<${Card} id="go-on" title="Is a board gone for good?"><${GoOn} ...${{ absent, isNew }} /><//>`;
+  const ownVote = mayAct && !isStalled && hasVote(answer) && vote;
+  const rows = others.map(
+    (member) => html`<${Row} key=${member.address} member=${member} membership=${answer} vote=${ownVote} />`,
+  );
+  return html`${mayAct && isStalled && goOn}
     <${Card} id="membership" title="The other members">
       ${others.length === 0 && html`<p>There are none. <a href="#/settings/invite">Invite a friend</a>, or <a href="#/settings/start-over">join one</a>.</p>`}
-      <ul class="rows">${others.map((it) => html`<${Row} key=${it.address} member=${it} membership=${answer} vote=${mayAct && !isStalled && hasVote(answer) && vote} />`)}</ul>
+      <ul class="rows">${rows}</ul>
       ${!hasVote(answer) && hint("Only members with a vote can remove somebody. Everybody gets one once four boards run.")}
       ${problem}
     <//>`;
@@ -120,7 +135,7 @@ export function Leave() {
   <//>`;
   return html`<${Card} id="leave" title="Leave the network">
     <p>Your ${withMonitors("monitors and ")}alerts end, and what you have written stays with the others. To come back, you need a new invitation.</p>
-    <${Outcome} tone=${tone} text=${text} />
+    <${Outcome} ...${{ tone, text }} />
     ${isAsked && warning}
     ${(isAsked || !obstacle) && html`<${IfWriting}>${isAsked ? stay : !leaving && leave}<//>`}
     ${answer && (obstacle || isAsked) && html`<div class="fields"><a class="button" href="#/settings/start-over">Start over instead</a></div>`}
