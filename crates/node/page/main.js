@@ -23,12 +23,14 @@ import { Header, Icon, Main, html, renderPage, useEffect } from "./ui.js";
 
 /** @import { Overview } from "./types.js" */
 /** @typedef {{title: string, icon: string, views: Record<string, string>}} Tab `views` has the title for each address */
+/** @typedef {{tab: Tab, view: string, route: string[], live: import("./live.js").Live}} Place */
 
 const OLD_LINK = "That link no longer works, so this page goes on with your earlier login.";
 
 /** @param {typeof SCREENS} screens */
 const titles = (screens) => Object.fromEntries(screens.map((it) => [it.id, it.title]));
 const WIDE_SCREENS = SCREENS.filter((it) => it.icon);
+const WIDE_VIEWS = ["home", "maintainer", "node", "settings", ...WIDE_SCREENS.map((screen) => screen.id)];
 
 /** @type {Tab[]} */
 const OWN_TABS = [
@@ -84,6 +86,27 @@ const PRIVATE_VIEWS = {
 /** @param {Tab} tab */
 const firstView = (tab) => Object.keys(tab.views)[0];
 
+function Footer() {
+  const { version, access, has_public_list } = useOverview();
+  const list = has_public_list && html` · <a href="masternodes">Public list</a>`;
+  return html`<footer>hypernode ${version}${access === "read" && " · this login can only look"}${list}</footer>`;
+}
+
+/** @param {Place} props */
+function Content(props) {
+  const { view, live } = props;
+  const { overview, error } = live;
+  if (overview && view === "home")
+    return html`<${overview.public ? MasternodeHome : Home} key=${overview.network} ...${{ live, overview }} />`;
+
+  // Between the two transactions of a change, the node's own advice would be to switch the board off.
+  const isGuided = view === "change" && overview && !error;
+  // The maintainer's screen has a headline of its own, which covers the node's health.
+  const hasOwnHeadline = view === "maintainer" && overview?.access !== "none" && !error;
+  const health = html`<${Health} live=${live} onlyTrouble=${view !== "round" || overview?.public} />`;
+  return [!isGuided && !hasOwnHeadline && health, overview && html`<${View} ...${props} />`];
+}
+
 /** @param {{route: string, token: string | null}} props */
 function Page({ route, token }) {
   const received = useLive(token);
@@ -107,49 +130,37 @@ function Page({ route, token }) {
   useEffect(() => void (canWrite && adoptTimeZone()), [canWrite]);
 
   const network = overview && html`<span class="soft">on ${overview.network}</span>`;
-  // Between the two transactions of a change, the node's own advice would be to switch the board off.
-  const isGuided = view === "change" && overview && !live.error;
-  // The maintainer's screen has a headline of its own, which covers the node's health.
-  const hasOwnHeadline = view === "maintainer" && overview?.access !== "none" && !live.error;
+  const links = tabs.map(
+    (target) => html`<a href="#/${firstView(target)}" aria-current=${target === tab ? "page" : null}>
+      <${Icon} path=${target.icon} />${target.title}
+    </a>`,
+  );
   return html`<${OverviewContext.Provider} value=${{ ...overview, canWrite }}>
     <${Header} title=${html`<span class="clipped">${name} ${network}</span>`}>
-      ${
-        overview &&
-        html`<nav class="tabs" aria-label="Views">
-          ${tabs.map((it) => html`<a href="#/${firstView(it)}" aria-current=${it === tab ? "page" : null}><${Icon} path=${it.icon} />${it.title}</a>`)}
-        </nav>`
-      }
+      ${overview && html`<nav class="tabs" aria-label="Views">${links}</nav>`}
     <//>
-    <${Main} view="${route} ${token !== null}" isNarrow=${!["home", "maintainer", "node", "settings", ...WIDE_SCREENS.map((it) => it.id)].includes(view)}>
+    <${Main} view="${route} ${token !== null}" isNarrow=${!WIDE_VIEWS.includes(view)}>
       ${session.isRevoked && html`<p class="note warn" id="revoked" role="alert">Your login has ended. Please log in again.</p>`}
       ${session.linkState === "refused" && html`<p class="note warn" id="old-link" role="alert">${OLD_LINK}</p>`}
       ${!live.error && html`<${Unfetched} />`}
       ${canWrite && view === "home" && html`<${ClaimByLink} />`}
       ${overview && view === "home" && !live.error && html`<${Changing} />`}
-      ${
-        overview && view === "home"
-          ? html`<${overview.public ? MasternodeHome : Home} key=${overview.network} live=${live} overview=${overview} />`
-          : html`${!isGuided && !hasOwnHeadline && html`<${Health} live=${live} onlyTrouble=${view !== "round" || overview?.public} />`}
-              ${overview && html`<${View} tab=${tab} view=${view} route=${rest} live=${live} />`}`
-      }
+      <${Content} ...${{ tab, view, live }} route=${rest} />
     <//>
-    ${overview && html`<footer>hypernode ${overview.version}${overview.access === "read" && " · this login can only look"}${overview.has_public_list && html` · <a href="masternodes">Public list</a>`}</footer>`}
+    ${overview && html`<${Footer} />`}
   <//>`;
 }
 
-/** @param {{tab: Tab, view: string, route: string[], live: import("./live.js").Live}} props */
+/** @param {Place} props */
 function View({ tab, view, route, live }) {
   const { access } = useOverview();
   const views = Object.entries(tab.views);
   const Shown = view === "round" ? RoundCard : access === "none" ? LogIn : PRIVATE_VIEWS[view];
+  const links = html`<nav class="switch" aria-label=${tab.title}>
+    ${views.map(([id, text]) => html`<a href="#/${id}" aria-current=${id === view ? "page" : null}>${text}</a>`)}
+  </nav>`;
   return html`<div class="view ${live.error ? "old" : ""}">
-    ${
-      views.length > 1 &&
-      view !== "change" &&
-      html`<nav class="switch" aria-label=${tab.title}>
-        ${views.map(([id, text]) => html`<a href="#/${id}" aria-current=${id === view ? "page" : null}>${text}</a>`)}
-      </nav>`
-    }
+    ${views.length > 1 && view !== "change" && links}
     <${Shown} route=${route} isFresh=${live.isFresh} live=${live} />
     ${Shown === LogIn && SCREENS.find((it) => it.id === view)?.GuestNote?.()}
   </div>`;
