@@ -25,7 +25,7 @@ use hypernode_node::disk::sign_state_file::SignStateFile;
 use hypernode_node::engine::{Engine, EngineParts};
 use hypernode_node::host::clock::SystemClock;
 use hypernode_node::http::api::{ApiContext, serve};
-use hypernode_node::net::connection_limits::Refused;
+use hypernode_node::net::connection_limits::FailedConnections;
 
 const SIZES: [u64; 2] = [10_000, 100_000];
 const QUERIES: [&str; 3] = ["topic=common", "topic=rare/one", "prefix=ra&sender=anna"];
@@ -42,7 +42,7 @@ fn main() -> Result<()> {
     let context = ApiContext {
         engine,
         clock: Rc::new(SystemClock::start()),
-        refused: Refused::default(),
+        refused: FailedConnections::default(),
         submissions,
     };
     let (mut times, mut ms) = (Vec::new(), 0);

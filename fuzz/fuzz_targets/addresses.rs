@@ -3,13 +3,13 @@
 
 #![no_main]
 
-use hypernode_node::net::discovery::port_mapping::{PortMapper, pmp_address};
 use hypernode_core::contract::discovery::Mapping;
 use hypernode_core::types::endpoint::Family;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::peer_record::AddressMessage;
+use hypernode_node::net::discovery::port_mapping::{PortMapper, pmp_address};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|bytes: &[u8]| {

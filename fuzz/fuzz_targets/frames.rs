@@ -3,11 +3,11 @@
 
 #![no_main]
 
-use hypernode_node::net::frame::{DecodeError, FrameDecoder, ExpectedResponses};
 use hypernode_core::types::clock::{Height, SealIndex};
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::point::Point;
+use hypernode_node::net::frame::{DecodeError, ExpectedResponses, FrameDecoder};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|bytes: &[u8]| {
@@ -19,7 +19,11 @@ fuzz_target!(|bytes: &[u8]| {
 });
 
 /// The messages of a stream, and why it ended early.
-fn cut(stream: &[u8], piece: usize, asked: usize) -> (Vec<(PeerMessage, u32)>, Option<DecodeError>) {
+fn cut(
+    stream: &[u8],
+    piece: usize,
+    asked: usize,
+) -> (Vec<(PeerMessage, u32)>, Option<DecodeError>) {
     let owed = ExpectedResponses::default();
     let above = Point { height: Height(1), hash: BlockHash(Hash([1; 32])) };
     for _ in 0..asked {

@@ -11,18 +11,18 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
-use hypernode_node::disk::sign_state_file::SignStateFile;
-use hypernode_node::disk::lmdb::Store;
-use hypernode_node::engine::{Engine, EngineParts};
-use hypernode_node::host::clock::SystemClock;
-use hypernode_node::http::api::{ApiContext, Submission, serve};
-use hypernode_node::net::connection_limits::Refused;
 use hypernode_core::contract::event::{Answer, Request};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::network::Network;
+use hypernode_node::disk::lmdb::Store;
+use hypernode_node::disk::sign_state_file::SignStateFile;
+use hypernode_node::engine::{Engine, EngineParts};
+use hypernode_node::host::clock::SystemClock;
+use hypernode_node::http::api::{ApiContext, Submission, serve};
+use hypernode_node::net::connection_limits::FailedConnections;
 use libfuzzer_sys::fuzz_target;
 use smol::channel::Receiver;
 use smol::future::FutureExt;
@@ -103,7 +103,8 @@ fn answer(heard: &[u8]) -> Option<(String, String)> {
     }
     if !body.is_empty() {
         let body: serde_json::Value = serde_json::from_str(body).expect("it is JSON");
-        let known = if body.get("schema").is_some() { &["200", "202", "206", "503"][..] } else { &[] };
+        let known =
+            if body.get("schema").is_some() { &["200", "202", "206", "503"][..] } else { &[] };
         let code = body["error"]["code"].as_str();
         assert!(known.contains(&status.as_str()) || code.is_some(), "{text:?}");
     }
@@ -141,7 +142,7 @@ impl Bench {
         std::fs::remove_dir_all(&folder).expect("it is ours");
         let (submissions, submitted) = smol::channel::bounded(1);
         let engine = Rc::new(RefCell::new(engine));
-        let (clock, refused) = (Rc::new(clock), Refused::default());
+        let (clock, refused) = (Rc::new(clock), FailedConnections::default());
         Bench { view: Rc::new(ApiContext { engine, clock, refused, submissions }), submitted }
     }
 
@@ -159,14 +160,18 @@ impl Bench {
         while let Ok(Submission { request, answer }) = self.submitted.recv().await {
             let said = match request {
                 Request::Submit(tx) => Answer::Submitted(Ok(tx.id())),
-                Request::Vote { .. } | Request::Invitation(_) | Request::ForgeAlone | Request::Heartbeat | Request::Upgrade { .. } => {
-                    Answer::Acknowledged(Ok(()))
-                }
+                Request::Vote { .. }
+                | Request::Invitation(_)
+                | Request::ForgeAlone
+                | Request::Heartbeat
+                | Request::Upgrade { .. } => Answer::Acknowledged(Ok(())),
                 Request::WriteAll(orders) => Answer::WrittenAll(Ok(vec![1; orders.len()])),
                 Request::Fresh => Answer::Fresh(None),
                 Request::SnapshotPart { .. } => Answer::SnapshotPart(None),
                 Request::Write(_) => Answer::Written(Ok(1)),
-                Request::Watch(_) | Request::Sending(_) | Request::Delegation(_) => Answer::Watched(Vec::new()),
+                Request::Watch(_) | Request::Sending(_) | Request::Delegation(_) => {
+                    Answer::Watched(Vec::new())
+                }
             };
             // The client may have gone.
             let _ = answer.send(said).await;

@@ -4,8 +4,8 @@
 
 #![no_main]
 
-use hypernode_node::net::noise::{Handshake, PREAMBLE_BYTES, Preamble, Role, StaticKey};
 use hypernode_core::types::network::Network;
+use hypernode_node::net::noise::{Handshake, PREAMBLE_BYTES, Preamble, Role, StaticKey};
 use libfuzzer_sys::fuzz_target;
 
 /// Noise XX sends two messages of less than 200 bytes to one side.

@@ -18,11 +18,16 @@ fuzz_target!(|bytes: &[u8]| {
     let Some((choices, text)) = bytes.split_first() else { return };
     let terms =
         Terms { prefix: if choices & 1 == 0 { 0x19 } else { 0x7f }, public_only: choices & 2 == 0 };
-    let kind = if choices & 4 == 0 { RegistryRequestKind::Register } else { RegistryRequestKind::Unregister };
+    let kind = if choices & 4 == 0 {
+        RegistryRequestKind::Register
+    } else {
+        RegistryRequestKind::Unregister
+    };
     let address = Address::of_bytes(b"a key", terms.prefix).to_string();
     let text = String::from_utf8_lossy(text).replace('@', &address).replace('#', OWNER);
     let (sender, data) = text.split_once('\n').unwrap_or((OWNER, &text));
-    let order = RegistryRequest { height: 1, sender: sender.to_owned(), kind, data: data.to_owned() };
+    let order =
+        RegistryRequest { height: 1, sender: sender.to_owned(), kind, data: data.to_owned() };
 
     if let Ok(registration) = Registration::read(&order, &terms) {
         assert_eq!(registration.owner.to_string(), order.sender);
@@ -38,7 +43,8 @@ fuzz_target!(|bytes: &[u8]| {
     if let Ok(removal) = Removal::read(&order) {
         let Removal { ip, port, address, reason } = &removal;
         let reason = reason.map_or(String::new(), |reason| format!(",reason={reason}"));
-        let printed = RegistryRequest { data: format!("{ip}:{port}:{address}{reason}"), ..order.clone() };
+        let printed =
+            RegistryRequest { data: format!("{ip}:{port}:{address}{reason}"), ..order.clone() };
         assert_eq!(Removal::read(&printed), Ok(removal));
     }
 });

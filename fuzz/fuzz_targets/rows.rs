@@ -12,16 +12,16 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
-use hypernode_node::disk::ledger::LedgerFile;
+use hypernode_core::coin::registry::ledger::LedgerFollower;
 use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::rules::registry::{Registry, Undo};
 use hypernode_core::types::address::Address;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::{PowBlock, PowBlockRef};
+use hypernode_node::disk::ledger::LedgerFile;
 use libfuzzer_sys::fuzz_target;
 use rusqlite::types::{ToSqlOutput, Value, ValueRef};
 use rusqlite::{Connection, params};
-use hypernode_core::coin::registry::ledger::LedgerFollower;
 
 const ROWS_MAX: usize = 40;
 /// A reader that needs more polls than this is in an endless loop.

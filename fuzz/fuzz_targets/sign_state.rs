@@ -8,9 +8,6 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use hypernode::cli::maintain::sign_state::document::Document;
-use hypernode_node::disk::sign_state_file::identity::Identity;
-use hypernode_node::disk::sign_state_file::newest;
-use hypernode_node::disk::sign_state_file::page::{self, Content, FORMAT, PAGE_BYTES, PageError};
 use hypernode_core::types::clock::{Round, SealIndex, Slot};
 use hypernode_core::types::hash::{BlockHash, Hash, hash};
 use hypernode_core::types::key::PublicKey;
@@ -20,6 +17,9 @@ use hypernode_core::types::sign::{
     BlockRecord, Comparison, Lock, ProtectionState, SignRecord, SignState, UnprovenReason,
     VoteRecord,
 };
+use hypernode_node::disk::sign_state_file::identity::Identity;
+use hypernode_node::disk::sign_state_file::newest;
+use hypernode_node::disk::sign_state_file::page::{self, Content, FORMAT, PAGE_BYTES, PageError};
 use libfuzzer_sys::fuzz_target;
 
 const KEY: PublicKey = PublicKey([2; 32]);

@@ -19,7 +19,7 @@ use crate::engine::{CoreError, Engine, EngineError, EngineParts};
 use crate::host::clock::SystemClock;
 use crate::http::api::health_stream::present_event;
 use crate::http::api::{self, Api, ApiContext, ApiState, SocketError, Submission};
-use crate::net::connection_limits::Refused;
+use crate::net::connection_limits::FailedConnections;
 
 /// A node with a real database and sign state, in virtual time.
 pub struct VirtualNode {
@@ -40,8 +40,12 @@ impl VirtualNode {
         let clock = Rc::new(SystemClock::start());
         clock.set_virtual_time(now);
         let (sender, submissions) = smol::channel::bounded(1);
-        let context =
-            ApiContext { engine, clock, refused: Refused::default(), submissions: sender };
+        let context = ApiContext {
+            engine,
+            clock,
+            refused: FailedConnections::default(),
+            submissions: sender,
+        };
         Ok(VirtualNode { service: Rc::new(ApiState::new(context, Some(data_dir))), submissions })
     }
 

@@ -32,7 +32,7 @@ use crate::host::clock::SystemClock;
 use crate::host::idle_pace::IdlePace;
 use crate::host::tasks::Job;
 use crate::host::ticker::period_end;
-use crate::net::connection_limits::Refused;
+use crate::net::connection_limits::FailedConnections;
 use crate::net::tcp;
 use crate::settings::value::HttpPortConfig;
 
@@ -135,7 +135,7 @@ pub struct Submission {
 pub struct ApiContext {
     pub engine: Rc<RefCell<Engine>>,
     pub clock: Rc<SystemClock>,
-    pub refused: Refused,
+    pub refused: FailedConnections,
     pub submissions: Sender<Submission>,
 }
 

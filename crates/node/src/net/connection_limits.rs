@@ -82,7 +82,7 @@ pub struct PendingHandshake {
 
 /// The record of connection attempts that have failed since the process started.
 #[derive(Clone)]
-pub struct Refused(Rc<FailedAttempts>);
+pub struct FailedConnections(Rc<FailedAttempts>);
 
 struct FailedAttempts {
     clock: SystemClock,
@@ -169,9 +169,9 @@ impl Drop for PendingHandshake {
     }
 }
 
-impl Default for Refused {
-    fn default() -> Refused {
-        Refused(Rc::new(FailedAttempts {
+impl Default for FailedConnections {
+    fn default() -> FailedConnections {
+        FailedConnections(Rc::new(FailedAttempts {
             clock: SystemClock::start(),
             counts: RefCell::default(),
             disconnects: RefCell::default(),
@@ -180,7 +180,7 @@ impl Default for Refused {
     }
 }
 
-impl Refused {
+impl FailedConnections {
     /// The number of failed attempts for each reason code.
     pub fn counts(&self) -> BTreeMap<&'static str, u64> {
         self.0.counts.borrow().clone()

@@ -24,7 +24,7 @@ use smol::future::FutureExt;
 use smol::{Async, LocalExecutor, Task};
 
 use super::connection::{Connection, Inbox, QueuedBytes};
-use super::connection_limits::{ConnectionLimits, DialSlot, Refused};
+use super::connection_limits::{ConnectionLimits, DialSlot, FailedConnections};
 use super::noise::{Preamble, RECORD_PLAIN_MAX, Role, StaticKey};
 use super::read_rate_limit::{PeerClass, ReadRateLimit, Strangers};
 use super::send_queue::CountedFrame;
@@ -100,7 +100,7 @@ impl Tcp {
             ours: Preamble::of(network_id),
             key: StaticKey::generate(),
             setup_events: setup_sender,
-            refused: Refused::default(),
+            refused: FailedConnections::default(),
             patience: HandshakeTimeouts::default(),
         };
         Tcp {
@@ -169,7 +169,7 @@ impl Tcp {
     }
 
     /// The record of failed connection attempts.
-    pub fn refused(&self) -> Refused {
+    pub fn refused(&self) -> FailedConnections {
         self.context.refused.clone()
     }
 

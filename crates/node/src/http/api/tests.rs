@@ -27,7 +27,7 @@ use crate::http::client;
 pub(super) fn context(parts: EngineParts, submissions: Sender<Submission>) -> ApiContext {
     let clock = Rc::new(SystemClock::start());
     let engine = Rc::new(RefCell::new(Engine::open(parts, clock.now()).expect("it opens")));
-    ApiContext { engine, clock, refused: Refused::default(), submissions }
+    ApiContext { engine, clock, refused: FailedConnections::default(), submissions }
 }
 
 /// Serves the API, answering each submission with the next of `answers`, while a client in a thread

@@ -18,7 +18,7 @@ use smol::io::{AsyncReadExt, AsyncWriteExt};
 use super::patience::{HANDSHAKE_TIMEOUT, HandshakeTimeouts};
 use super::setup_error::SetupError;
 use super::{relay, socket};
-use crate::net::connection_limits::{DialSlot, PendingHandshake, Refused};
+use crate::net::connection_limits::{DialSlot, FailedConnections, PendingHandshake};
 use crate::net::noise::{Channel, Handshake, Preamble, Role, StaticKey};
 
 /// The kernel ends a connection whose bytes stay unacknowledged for this long. TCP doubles its wait
@@ -30,7 +30,7 @@ pub(crate) struct HandshakeContext {
     pub ours: Preamble,
     pub key: StaticKey,
     pub setup_events: Sender<SetupEvent>,
-    pub refused: Refused,
+    pub refused: FailedConnections,
     pub patience: HandshakeTimeouts,
 }
 
