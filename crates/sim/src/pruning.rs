@@ -42,7 +42,8 @@ pub(crate) fn draw_pruning_settings(world: &mut World, rng: &mut Rng) {
 /// Draws a fault in which a host starts late with an empty database, or is down for long.
 pub(crate) fn long_absence(scope: &FaultScope, rng: &mut Rng) -> Fault {
     let away_ms = LONG_ABSENCE_ROUNDS * scope.round_ms;
-    let at = scope.start + rng.below((scope.heal - scope.start).saturating_sub(away_ms).max(1));
+    let start_window_ms = (scope.heal - scope.start).saturating_sub(away_ms).max(1);
+    let at = scope.start + rng.below(start_window_ms);
     let host = rng.index(scope.nodes);
     let seed = rng.next_u64();
     let amount = i64::try_from(away_ms).expect("hours");
@@ -65,8 +66,9 @@ impl World {
         }
         self.check_kept(&host.disk, network, sealed, chain)?;
         let items = match export(&host.disk, network) {
+            Ok(items) => items,
             Err(ExportError::Incomplete) => return Ok(()),
-            items => items.map_err(|why| format!("cannot be exported: {why}"))?,
+            Err(why) => return Err(format!("cannot be exported: {why}")),
         };
         let copy = import(items, network, host.clock.now(self.now))
             .map_err(|why| format!("is refused by an import: {why}"))?;
@@ -74,6 +76,8 @@ impl World {
             .map_err(|what| format!("after an import {what}"))
     }
 
+    /// Checks that a disk has the seals and blocks that pruning must keep, and no other headers up
+    /// to the sealed height.
     fn check_kept(
         &self,
         disk: &Disk,
@@ -90,34 +94,36 @@ impl World {
 
         for block in chain.iter().filter(|block| block.point.height <= sealed.height) {
             let height = block.point.height;
-            let is_gone = height < calls_gone_below(disk, CALLS_TOPIC)
+            let are_calls_pruned = height < calls_gone_below(disk, CALLS_TOPIC)
                 && tables::main_hash(disk, height).is_none();
-            if floor.is_above(height)
-                && block.records.iter().all(|record| record.is_program_call && is_gone)
-            {
+            let has_records_to_keep =
+                block.records.iter().any(|record| !record.is_program_call || !are_calls_pruned);
+            if floor.is_above(height) && !has_records_to_keep {
                 continue;
             }
+
             let is_main = tables::main_hash(disk, height) == Some(block.point.hash);
             if !is_main {
                 return Err(format!("has lost block {height}"));
             }
-            let body =
-                tables::body(disk, &block.point).ok_or(format!("has lost block {height}"))?;
-            if let Some(record) =
-                body.iter().find(|message| matches!(message.body, Body::Record(_)))
-            {
-                let proof = proofs::prove(disk, network, sealed, (height, &record.id()));
-                let proof = proof.ok_or(format!("cannot prove the records of block {height}"))?;
-                let checked = proof.check(network, &self.participants.verifier);
-                let name = checked
-                    .map_err(|why| format!("has a wrong proof for block {height}: {why}"))?
-                    .name;
-                let named = self.checks.oracle.seal_by_id(&proof.header.header.seal.checkpoint);
-                let entry =
-                    named.and_then(|seal| seal.state.registered(&record.sender_address(network)));
-                if entry.is_some_and(|entry| entry.name != name) {
-                    return Err(format!("proves another name for the writer in block {height}"));
-                }
+            let Some(body) = tables::body(disk, &block.point) else {
+                return Err(format!("has lost block {height}"));
+            };
+
+            // The first record of the block must have a valid proof that names its writer.
+            let first_record = body.iter().find(|message| matches!(message.body, Body::Record(_)));
+            let Some(record) = first_record else { continue };
+            let Some(proof) = proofs::prove(disk, network, sealed, (height, &record.id())) else {
+                return Err(format!("cannot prove the records of block {height}"));
+            };
+            let proven = proof
+                .check(network, &self.participants.verifier)
+                .map_err(|why| format!("has a wrong proof for block {height}: {why}"))?;
+            let seal = self.checks.oracle.seal_by_id(&proof.header.header.seal.checkpoint);
+            let writer =
+                seal.and_then(|seal| seal.state.registered(&record.sender_address(network)));
+            if writer.is_some_and(|writer| writer.name != proven.name) {
+                return Err(format!("proves another name for the writer in block {height}"));
             }
         }
 

@@ -193,17 +193,17 @@ pub fn run_on(kind: NetworkKind, options: &Options) -> Report {
 /// Where and when a plan for these options may have faults.
 pub fn fault_scope(options: &Options) -> FaultScope {
     let spec = draw_spec(options);
-    let clock_ms = spec.slot_seconds * 1000;
-    let round_ms = clock_ms * u64::from(spec.slots + spec.seal_slots);
+    let slot_ms = spec.slot_seconds * 1000;
+    let round_ms = slot_ms * u64::from(spec.slots + spec.seal_slots);
+    let faulty_rounds = u64::from(options.rounds) - options.fault_free_final_rounds();
     FaultScope {
         nodes: spec.nodes,
         weights: spec.weights(&options.rng().fork("cast")),
         voters_go: spec.voting_rounds < options.rounds,
-        slot_ms: clock_ms,
+        slot_ms,
         round_ms,
         start: WARM_UP_MS,
-        heal: WARM_UP_MS
-            + (u64::from(options.rounds) - options.fault_free_final_rounds()) * round_ms,
+        heal: WARM_UP_MS + faulty_rounds * round_ms,
     }
 }
 
@@ -295,8 +295,8 @@ pub fn run_plan_on(kind: NetworkKind, options: &Options, plan: Vec<Fault>) -> Re
 }
 
 /// The hosts that have a fault of one of these kinds.
-fn hosts_with_fault(plan: &[Fault], is_one: impl Fn(FaultKind) -> bool) -> BTreeSet<usize> {
-    plan.iter().filter(|fault| is_one(fault.kind)).map(|fault| fault.host).collect()
+fn hosts_with_fault(plan: &[Fault], is_wanted: impl Fn(FaultKind) -> bool) -> BTreeSet<usize> {
+    plan.iter().filter(|fault| is_wanted(fault.kind)).map(|fault| fault.host).collect()
 }
 
 /// Whether the Byzantine hosts of a plan have enough weight to break agreement.
@@ -312,15 +312,19 @@ fn needs_hosts_that_were_ahead(plan: &[Fault], scope: &FaultScope) -> bool {
     // Byzantine hosts may not vote at all.
     let silent = hosts_with_fault(plan, |kind| kind == FaultKind::Ahead || kind.is_byzantine());
     can_break_agreement(&scope.weights, scope.voters_go, &silent)
-        || has_ahead && scope.nodes <= ALL_NEEDED_NODES_MAX
+        || (has_ahead && scope.nodes <= ALL_NEEDED_NODES_MAX)
 }
 
-/// Closes ports in one of three small networks that have faults of all kinds. These faults keep
-/// members apart that are up, so alarms are checked only from `heal` on.
+/// Closes ports in a third of the small networks that have faults of all kinds. Faults can then
+/// separate members that are running, so alarms are checked only from the time `heal` on.
 pub(crate) fn close_ports(world: &mut World, options: &Options, heal: u64) {
     let mut rng = options.rng().fork("routers");
     let is_small = (2..=CLOSED_PORTS_NODES_MAX).contains(&options.nodes);
-    if !is_small || !matches!(options.faults, Mix::Default | Mix::Percent(_)) || !rng.one_in(3) {
+    let has_all_fault_kinds = matches!(options.faults, Mix::Default | Mix::Percent(_));
+    if !is_small || !has_all_fault_kinds {
+        return;
+    }
+    if !rng.one_in(3) {
         return;
     }
     // A Byzantine host may be banned, so an honest host must have an open port.
@@ -332,6 +336,11 @@ pub(crate) fn close_ports(world: &mut World, options: &Options, heal: u64) {
     world.start_watch_clients(heal);
 }
 
+/// Whether the run goes on, and its Byzantine hosts are too few to break agreement.
+fn expects_progress(world: &World) -> bool {
+    !world.checks.should_stop() && !world.checks.seals.may_break_agreement
+}
+
 /// Runs the world to its end, and checks that the network has recovered by round `healed`.
 pub(crate) fn run_and_check(world: &mut World, scope: &FaultScope, healed: u64, rounds: u64) {
     let waits_for_ahead = needs_hosts_that_were_ahead(&world.plan, scope);
@@ -339,7 +348,7 @@ pub(crate) fn run_and_check(world: &mut World, scope: &FaultScope, healed: u64, 
     let heal = world.round_start_time(healed);
     world.run_until(heal);
     // Clocks that were ahead may have sealed rounds that come only after healing.
-    let waits = world.newest_sealed_round() >= Round(healed);
+    let has_sealed_ahead = world.newest_sealed_round() >= Round(healed);
 
     // Check progress two rounds after healing and at the end, in the middle of the seal slot, when
     // the blocks of the forging slots have arrived.
@@ -349,12 +358,12 @@ pub(crate) fn run_and_check(world: &mut World, scope: &FaultScope, healed: u64, 
     checked.dedup();
     for round in checked {
         world.run_until(world.round_start_time(round) + mid_seal_slot_ms);
-        if !world.checks.should_stop() && !world.checks.seals.may_break_agreement {
+        if expects_progress(world) {
             world.check_progress(Round(round));
         }
     }
-    if !world.checks.should_stop() && !world.checks.seals.may_break_agreement {
-        if !waits {
+    if expects_progress(world) {
+        if !has_sealed_ahead {
             world.check_messages_included(heal, Round(healed), Round(rounds - 1));
             world.check_acked_writes(Round(rounds - 1));
             world.check_duties(healed + 1..rounds);
@@ -366,21 +375,21 @@ pub(crate) fn run_and_check(world: &mut World, scope: &FaultScope, healed: u64, 
     world.run_until(world.round_start_time(rounds));
     // The first proposers may be formerly Byzantine hosts that cannot sign yet. Each costs a view,
     // and the timeouts grow.
-    let allowed = (LAST_SEAL_GRACE_SLOTS * clock.slot_ms).max(world.time_to_honest_proposer_ms());
-    let extra = if waits_for_ahead { clock.round_ms() } else { 0 };
+    let grace_ms = (LAST_SEAL_GRACE_SLOTS * clock.slot_ms).max(world.time_to_honest_proposer_ms());
+    let silence_ms = if waits_for_ahead { clock.round_ms() } else { 0 };
     // A clock that was ahead twice can make the silence longer than a round.
-    let mut free = world.now;
-    while world.needs_silent_voter(free) {
-        free += clock.slot_ms;
+    let mut can_vote_at = world.now;
+    while world.needs_silent_voter(can_vote_at) {
+        can_vote_at += clock.slot_ms;
     }
-    let late = free.max(world.round_start_time(rounds) + extra) + allowed;
-    while world.now < late
+    let deadline = can_vote_at.max(world.round_start_time(rounds) + silence_ms) + grace_ms;
+    while world.now < deadline
         && !world.checks.should_stop()
         && !world.all_have_sealed(Round(rounds - 1))
     {
         world.run_until(world.now + clock.slot_ms);
     }
-    if !world.checks.should_stop() && !world.checks.seals.may_break_agreement {
+    if expects_progress(world) {
         world.check_sealed_or_explained(Round(rounds - 1));
     }
     world.check_halts_on_conflict();
@@ -399,6 +408,7 @@ pub(crate) fn build_report(options: &Options, plan: Vec<Fault>, world: &World) -
             Some(why) => *missed.entry(why.name()).or_default() += 1,
         }
     }
+    let honest_halted = world.checks.seals.halted.iter().filter(|host| world.hosts[**host].honest);
     Report {
         options: options.clone(),
         events: world.trace.event_count(),
@@ -414,8 +424,7 @@ pub(crate) fn build_report(options: &Options, plan: Vec<Fault>, world: &World) -
         seals: world.common_seal_index().0,
         views: world.checks.seals.total_views(),
         conflicts: world.checks.seals.conflicting_indices().count() as u64,
-        halted: world.checks.seals.halted.iter().filter(|host| world.hosts[**host].honest).count()
-            as u64,
+        halted: honest_halted.count() as u64,
         prunings: world.checks.prunings,
         jumps: world.checks.jumps,
         seals_of_rules_2: world.checks.oracle.count_rules_2_seals(),

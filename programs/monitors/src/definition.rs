@@ -228,15 +228,15 @@ impl Timing {
         let mut patience = self.down_after_seconds.iter().chain(&self.up_after_seconds);
         patience.all(|seconds| PATIENCE_SECONDS.contains(seconds))
             && self.cron.iter().chain(&self.time_zone).all(|text| is_short_line(text))
-            && self.maintenance.iter().all(|window| {
+            && self.maintenance.as_ref().is_none_or(|window| {
                 is_short_line(&window.cron) && MAINTENANCE_SECONDS.contains(&window.seconds)
             })
     }
 }
 
 impl Check {
-    /// Whether secrets that were saved for `other` count for this check. A file of 0.3.0 has them
-    /// without the newer settings.
+    /// Whether secrets that were saved for `other` count for this check. The newer settings are
+    /// ignored, because release 0.3.0 leaves them out of the check that it saves with the secrets.
     pub fn shares_secrets_with(&self, other: &Check) -> bool {
         self.without_newer_settings() == other.without_newer_settings()
     }
@@ -286,16 +286,16 @@ impl Check {
                     && is_normal_url(url)
                     && self.host().is_some_and(|host| is_host(&host))
                     && keyword.iter().chain(absent).all(|text| is_keyword(text))
-                    && json
-                        .iter()
-                        .all(|json| is_short_line(&json.pointer) && is_short_line(&json.equals))
+                    && json.as_ref().is_none_or(|json| {
+                        is_short_line(&json.pointer) && is_short_line(&json.equals)
+                    })
                     && (1..=STATUS_RANGES_MAX).contains(&statuses.len())
             }
             Check::Tcp { host, port } => is_host(host) && *port > 0,
             Check::Ping { host } => is_host(host),
             Check::Dns { name, server, expect, .. } => {
                 is_host(name)
-                    && server.iter().all(|(host, port)| is_host(host) && *port > 0)
+                    && server.as_ref().is_none_or(|(host, port)| is_host(host) && *port > 0)
                     && expect.as_deref().is_none_or(is_keyword)
             }
             Check::Job { .. } => true,
@@ -357,7 +357,7 @@ fn is_normal_url(text: &str) -> bool {
 
 /// Whether a text is an IP address, or a host name in lower-case ASCII without a final dot.
 pub fn is_host(text: &str) -> bool {
-    text.parse::<IpAddr>().is_ok() || text.len() <= 253 && text.split('.').all(is_label)
+    text.parse::<IpAddr>().is_ok() || (text.len() <= 253 && text.split('.').all(is_label))
 }
 
 fn is_label(label: &str) -> bool {

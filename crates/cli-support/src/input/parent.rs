@@ -1,5 +1,7 @@
-//! A devnet and a node name themselves in the environment of their children, which then never
-//! outlive them.
+//! Makes sure that the children of a devnet or a node do not outlive it.
+//!
+//! The parent puts its process id into the child's environment. The child then asks the kernel to
+//! kill it when that parent exits.
 
 use std::process::Command;
 
@@ -33,7 +35,8 @@ pub fn exit_with_parent(layers: &Layers) -> Result<(), CommandError> {
         CommandError::new(Exit::Failed, "lives_with", format!("{name}: {why}"))
             .action("start a node of your own without it")
     };
-    let parent = Pid::from_raw(text.parse().map_err(|_| failure("not a process"))?);
+    let raw_pid = text.parse().map_err(|_| failure("not a process"))?;
+    let parent = Pid::from_raw(raw_pid);
     set_parent_process_death_signal(Some(Signal::KILL))
         .map_err(|error| failure("the kernel does not know it").with_cause(&error))?;
     if getppid() != parent {

@@ -13,8 +13,8 @@ use super::{source, status};
 const HEADER: &str =
     "# Whose releases this machine installs. The manual explains this file, below \"Updates\".\n";
 
-/// Copies the package's publishers into the settings, where only a bridge changes them.
-/// Settings that exist are kept. Returns the result in words.
+/// Copies the package's publishers into this machine's settings, unless those exist already. From
+/// then on, only a bridge changes the publishers. Returns the text to show to the user.
 pub fn run() -> Result<String, CommandError> {
     let path = Path::new(settings::FILE);
     let mut lines = Vec::new();
@@ -28,8 +28,10 @@ pub fn run() -> Result<String, CommandError> {
         })?;
     }
     let Settings { source, keys, .. } = Settings::read(None)?;
-    let due = keys.len() / 2 + 1;
-    lines.push(format!("releases come from {source}, and {due} of these publishers must sign:"));
+    let majority = keys.len() / 2 + 1;
+    lines.push(format!(
+        "releases come from {source}, and {majority} of these publishers must sign:"
+    ));
     for signer in Publishers::of_this_machine().signers {
         let name = signer.name.unwrap_or_default();
         lines.push(format!("  {}  {name}", signer.key.trim()).trim_end().to_owned());
@@ -47,7 +49,7 @@ fn packaged_settings(path: &Path) -> Result<String, CommandError> {
     }
 
     let text = stored_toml::read(path, FILE_BYTES_MAX, "publishers")?;
-    // The replaced publishers follow in tables, which are no settings of this machine.
+    // The `[[…]]` tables at the end list former publishers. They are not copied.
     let lines: Vec<&str> = text
         .lines()
         .take_while(|line| !line.trim().starts_with("[["))
@@ -58,6 +60,7 @@ fn packaged_settings(path: &Path) -> Result<String, CommandError> {
         return Err(CommandError::new(Exit::Missing, "no_publishers", message)
             .action(settings::SEE_MANUAL_ADVICE));
     }
+    // The file is read as settings only to validate it.
     Settings::read(Some(path))?;
 
     let written: toml::Table = toml::from_str(&text).unwrap_or_default();

@@ -107,7 +107,7 @@ impl Dispatcher {
             wanted: self.memory.delegated.wanted(),
             sent: self.being_reported.delegated.clone(),
         };
-        let order = WatchRequest {
+        let watch = WatchRequest {
             can_tell: self.queue.is_some(),
             sending: self
                 .queue
@@ -121,7 +121,7 @@ impl Dispatcher {
         PollRequest {
             now,
             is_resting: self.rest.is_on(now),
-            order,
+            watch,
             own_contacts,
             served_contacts: self.served_contacts.clone().unwrap_or_default(),
             has_untold_absence: self.memory.has_untold_absence(),

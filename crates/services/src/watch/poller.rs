@@ -21,7 +21,8 @@ use crate::alerts::uplink::Uplink;
 
 /// The time between two checks of what this machine can send.
 const SELF_CHECK_INTERVAL_MS: u64 = 60_000;
-/// The same during a rest, unless our owner cannot be reached. A check starts other programs.
+/// The time between two checks while the service rests and our owner can be reached. It is long
+/// because a check starts other programs.
 const RESTING_SELF_CHECK_INTERVAL_MS: u64 = 60 * 60_000;
 
 /// What a poll must find out about the means by which this machine sends.
@@ -45,7 +46,7 @@ pub struct Poller {
     has_answered: Option<bool>,
     /// The isolation found by the last poll.
     isolation: IsolationLevel,
-    obstacles: UnavailableChannels,
+    unavailable: UnavailableChannels,
     is_owner_unreachable: bool,
     self_checked_at: Option<Monotonic>,
 }
@@ -54,9 +55,10 @@ pub struct Poller {
 pub struct PollRequest {
     /// The time since the service has started.
     pub(super) now: Monotonic,
-    pub(super) order: WatchRequest,
+    /// What is sent to the node.
+    pub(super) watch: WatchRequest,
     pub(super) own_contacts: Vec<Contact>,
-    /// Those of them to which the readers would write for us.
+    /// Those of our own contacts to which the readers would write for us.
     pub(super) served_contacts: Vec<Contact>,
     /// Whether our own owner has yet to be told of an absence.
     pub(super) has_untold_absence: bool,
@@ -90,7 +92,7 @@ impl Poller {
             uplink: Uplink::default(),
             has_answered: None,
             isolation: IsolationLevel::None,
-            obstacles: Default::default(),
+            unavailable: UnavailableChannels::default(),
             is_owner_unreachable: false,
             self_checked_at: None,
         }
@@ -104,26 +106,23 @@ impl Poller {
         time: Timestamp,
     ) -> PollResult {
         if let Some(sender) = sender {
-            self.report_obstacles(&mut request, sender);
+            self.fill_sending_report(&mut request, sender);
         }
-        let text = self.api.post("/v1/watch", &request.order);
+        let text = self.api.post("/v1/watch", &request.watch);
         let answer = text.and_then(|text| api::parse::<WatchDocument>(&text));
         let had_answered = self.has_answered;
         self.has_answered = Some(answer.is_ok());
-        let answer = match (had_answered, answer) {
-            // At the first poll, only a node that is down or whose storage has failed is waited for.
-            (None, Err(failure))
-                if !matches!(failure.exit(), Exit::Unreachable | Exit::Storage) =>
-            {
-                return Err(failure);
+        if let Err(failure) = &answer {
+            // At the first poll, we wait only for a node that is down or whose storage has failed.
+            let is_first_poll = had_answered.is_none();
+            if is_first_poll && !matches!(failure.exit(), Exit::Unreachable | Exit::Storage) {
+                return Err(failure.clone());
             }
             // A failure is logged when it begins, and not at each poll.
-            (None | Some(true), Err(failure)) => {
+            if had_answered != Some(false) {
                 print_stderr(format_args!("{}; waiting for it", failure.line()));
-                Err(failure)
             }
-            (_, answer) => answer,
-        };
+        }
 
         if self.has_unreported_loss && answer.is_ok() {
             let report = self.api.post("/v1/watch?memory_lost=1", &WatchRequest::default());
@@ -131,7 +130,7 @@ impl Poller {
         }
 
         let mut facts = PollFindings::gather(&self.api, answer, time);
-        facts.obstacles = self.obstacles.clone();
+        facts.obstacles = self.unavailable.clone();
         // The node may have reconnected between two requests of this poll, so the previous poll
         // counts too.
         let isolation = facts.isolation.max(self.isolation);
@@ -149,36 +148,37 @@ impl Poller {
         Ok((facts, messages))
     }
 
-    fn report_obstacles(&mut self, request: &mut PollRequest, sender: &dyn SenderChecks) {
-        let Some(report) = &mut request.order.sending else { return };
+    /// Writes into the request what this machine can send, and checks that again if it is time.
+    fn fill_sending_report(&mut self, request: &mut PollRequest, sender: &dyn SenderChecks) {
+        let Some(report) = &mut request.watch.sending else { return };
         let interval = if request.is_resting && !self.is_owner_unreachable {
             RESTING_SELF_CHECK_INTERVAL_MS
         } else {
             SELF_CHECK_INTERVAL_MS
         };
         if self.self_checked_at.is_none_or(|at| request.now >= at.plus(interval)) {
-            self.obstacles.mail = sender.why_unable("mailto:");
-            self.obstacles.pages = sender.why_unable("https://");
+            self.unavailable.mail = sender.why_unable("mailto:");
+            self.unavailable.pages = sender.why_unable("https://");
             self.self_checked_at = Some(request.now);
         }
 
-        report.mail = self.obstacles.mail.is_none();
-        report.pages = self.obstacles.pages.is_none();
-        // It is no fault that we cannot write to a contact to which the readers write for us.
+        report.mail = self.unavailable.mail.is_none();
+        report.pages = self.unavailable.pages.is_none();
+        // If the readers write to a contact for us, it does not matter that we cannot.
         let own_contacts = &request.own_contacts;
         let mut unserved = own_contacts.iter().filter(|to| !request.served_contacts.contains(to));
-        let obstacle = unserved.find_map(|to| {
-            let why = self.obstacles.for_contact(to)?;
+        let error = unserved.find_map(|to| {
+            let why = self.unavailable.for_contact(to)?;
             Some(describe_failure(why, Some(to), own_contacts))
         });
-        if obstacle.is_some() {
-            report.error = obstacle;
+        if error.is_some() {
+            report.error = error;
         }
         self.is_owner_unreachable = report.error.is_some();
     }
 
-    /// The node's verdict counts. Where it has none, as with mail alone, we try the server that
-    /// would get a waiting alarm.
+    /// Whether our internet connection works. The node's verdict counts if it has one. Otherwise,
+    /// as when all contacts are mail addresses, we try the server that would get a waiting alarm.
     fn does_line_work(
         &mut self,
         request: &PollRequest,
@@ -191,13 +191,15 @@ impl Poller {
             return line.state == LineState::Works && line.is_settled;
         }
         let notice = facts.notices.iter().find(|notice| notice.event == Occasion::Away);
-        let server = notice.map(|notice| &notice.contact).or(request.own_contacts.first());
-        match (sender, server) {
+        let is_own_contact = notice.is_none();
+        let contact = notice.map(|notice| &notice.contact).or(request.own_contacts.first());
+        match (sender, contact) {
             (Some(sender), Some(to)) if sender.can_check() => {
-                if notice.is_none() && !request.has_untold_absence {
+                let has_waiting_alarm = notice.is_some() || request.has_untold_absence;
+                if !has_waiting_alarm {
                     return false;
                 }
-                self.uplink.is_steady(request.now, to, || sender.can_reach(to, notice.is_none()))
+                self.uplink.is_steady(request.now, to, || sender.can_reach(to, is_own_contact))
             }
             _ => facts.isolation != IsolationLevel::CutOff,
         }

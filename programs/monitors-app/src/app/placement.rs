@@ -26,11 +26,15 @@ pub(super) async fn is_at_home(definition: &Definition) -> Option<bool> {
         return Some(true);
     }
     let Some(host) = definition.check.host() else { return Some(false) };
-    let found = timeout(LOOKUP_TIMEOUT, async_net::resolve((host.as_str(), 0))).await?.ok()?;
-    found.iter().map(|address| !is_public(address.ip().to_canonical())).min()
+    let lookup = async_net::resolve((host.as_str(), 0));
+    let Some(Ok(addresses)) = timeout(LOOKUP_TIMEOUT, lookup).await else { return None };
+    if addresses.is_empty() {
+        return None;
+    }
+    Some(addresses.iter().all(|address| !is_public(address.ip().to_canonical())))
 }
 
-/// Like [`is_at_home`], for several monitors in the time of one.
+/// Like [`is_at_home`], for several monitors, which are looked up concurrently.
 pub(super) async fn are_at_home(definitions: &[Definition]) -> Vec<Option<bool>> {
     let executor = LocalExecutor::new();
     let lookups: Vec<_> =
@@ -67,6 +71,7 @@ pub(super) async fn place_late_names(app: &MonitorsApp, handle: &NodeHandle) {
     }
 }
 
+/// Looks up a monitor's host again. If it has an address now, stores whether that is in the home.
 async fn place(app: &MonitorsApp, handle: &NodeHandle, id: MonitorId) -> Result<(), ApiError> {
     let _turn = app.change_lock.lock().await;
     let monitor = own_monitor(&*app.host()?, &id);

@@ -2,6 +2,8 @@
 //!
 //! A block is in memory or in the database, and most walks cross from one to the other. So they go
 //! through `tip_at` and `header_at`, which look in both.
+//!
+//! A block is *full* when its body and the bodies of all its ancestors are stored.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -181,6 +183,7 @@ impl BlockStore {
         tip
     }
 
+    /// Whether the parent of a header is full, while the tree is loaded from the height `from` on.
     pub(super) fn parent_is_full_at_load(
         &self,
         header: &Header,
@@ -189,8 +192,9 @@ impl BlockStore {
     ) -> bool {
         let Some(parent) = previous_of(header) else { return false };
         if parent.height < from {
-            // The parent is below what we read, so it is looked up. Otherwise a fork that begins
-            // there would be forgotten, and we may have been on the way to it.
+            // The parent is too low to be loaded, so we look it up in the database. Otherwise we
+            // would forget a fork that begins there, to which we may have been switching. The
+            // lowest block of a pruned chain needs no parent.
             return parent == self.tree.genesis().point
                 || tables::header(db, &parent).is_some()
                 || Floor::of(db).height == header.height;

@@ -33,8 +33,8 @@ const RESUME_AFTER_STOP_MS: u64 = 10_000;
 /// How many ended connections are remembered.
 const LOST_CONNECTIONS_MAX: usize = 64;
 
-/// The current observation of each other member. Whoever passes the same `Rc` again spares the
-/// recorder a pass over all members.
+/// The current observation of each other member. If the caller passes the same `Rc` again, the
+/// recorder knows that nothing has changed, and looks only at the missing members.
 pub(crate) type Observations = Rc<BTreeMap<Address, PresenceObservation>>;
 
 /// Whether a member is online now, according to `Presence`.
@@ -73,7 +73,7 @@ pub(super) struct OutageRecorder {
     members: BTreeMap<Address, ObservedMember>,
     /// The observations of the last update.
     last_observations: Option<Observations>,
-    /// Those of them that are absences. Only an absence changes the log as time passes.
+    /// The absences in `last_observations`. Only an absence changes the log as time passes.
     missing_members: Vec<(Address, PresenceObservation)>,
     is_any_member_missing: bool,
     /// Recently lost connections, oldest first. There are at most [`LOST_CONNECTIONS_MAX`].
@@ -182,7 +182,7 @@ impl OutageRecorder {
         self.phase = RecorderPhase::Running { updated_at: now.wall };
         self.due = None;
 
-        let before = self.log.entries.len();
+        let entries_before = self.log.entries.len();
         if now.wall.since(updated_at) > UPDATE_GAP_MAX_MS {
             self.add(updated_at, Some(now.wall), OutageObservation::Unrecorded);
         }
@@ -196,13 +196,14 @@ impl OutageRecorder {
         }
 
         // Old entries go only when one is added, so that their age alone causes no write.
-        if self.log.entries.len() != before {
+        if self.log.entries.len() != entries_before {
             self.prune(horizon, observations);
         }
         self.compact();
     }
 
-    /// Takes observations that may differ from those of the update at `updated_at`.
+    /// Updates each member that is missing, or whose observation has changed since the last update,
+    /// which was at `updated_at`.
     fn update_all_members(
         &mut self,
         now: Now,
@@ -210,22 +211,24 @@ impl OutageRecorder {
         is_connected: bool,
         updated_at: Timestamp,
     ) {
-        let mut last_observations =
-            self.last_observations.replace(observations.clone()).unwrap_or_default();
+        let mut last_observations = self.last_observations.take().unwrap_or_default();
+        self.last_observations = Some(observations.clone());
         if !observations.keys().eq(last_observations.keys()) {
             self.members.retain(|member, _| observations.contains_key(member));
             last_observations = Observations::default();
         }
 
         self.missing_members.clear();
-        let mut before = last_observations.values();
+        // Both maps have the same keys, or the old one is empty. So they can be walked in step.
+        let mut previous_observations = last_observations.values();
         for (&member, &observation) in observations.iter() {
+            let previous = previous_observations.next();
             let is_missing = matches!(observation, PresenceObservation::Missing { .. });
             if is_missing {
                 self.missing_members.push((member, observation));
             }
 
-            let has_changed = before.next() != Some(&observation);
+            let has_changed = previous != Some(&observation);
             if has_changed || is_missing {
                 self.members.entry(member).or_insert_with(|| ObservedMember {
                     missing_since: Some(updated_at),
@@ -238,8 +241,8 @@ impl OutageRecorder {
             self.members.values().any(|member| member.missing_since.is_some());
     }
 
-    /// If the member's log shows a power cut that was too short for presence, records when we last
-    /// heard it. The member itself cannot know that time.
+    /// Records when we last heard a member, if its log shows a power cut that was too short for
+    /// `Presence` to notice. The member itself cannot know when its power failed.
     pub(crate) fn record_short_power_cut(&mut self, member: &Address, log: &Log) {
         let starts = log
             .entries
@@ -332,7 +335,8 @@ impl OutageRecorder {
     fn update_own_connection(&mut self, now: Now, is_connected: bool) {
         if is_connected {
             self.last_connected_at = now.wall;
-            return self.close_entry(None, now.wall);
+            self.close_entry(None, now.wall);
+            return;
         }
         if self.ongoing_entry(None).is_some() {
             return;
@@ -346,7 +350,8 @@ impl OutageRecorder {
         };
         let left_ms = from.plus(ISOLATED_AFTER_MS).since(now.wall);
         if left_ms > 0 {
-            return self.wake_at(now.mono.plus(left_ms));
+            self.wake_at(now.mono.plus(left_ms));
+            return;
         }
 
         let last_losses = self.losses.iter().filter(|loss| {
@@ -373,7 +378,8 @@ impl OutageRecorder {
             PresenceObservation::Online | PresenceObservation::NotMissed => {
                 let was_online = member.was_online || observation == PresenceObservation::Online;
                 *member = ObservedMember { was_online, ..ObservedMember::default() };
-                return self.close_entry(Some(address), now.wall);
+                self.close_entry(Some(address), now.wall);
+                return;
             }
             PresenceObservation::Unwatched => return,
             PresenceObservation::Missing { since, said_goodbye, is_away } => {
@@ -381,15 +387,19 @@ impl OutageRecorder {
             }
         };
 
-        // Presence may have begun to miss the member before it learnt when the last frame came.
-        let heard =
-            self.losses.iter().filter(|loss| loss.member == address).map(|loss| loss.heard_at);
-        let from = *member.missing_since.get_or_insert_with(|| heard.fold(since, Ord::max));
+        // An absence begins no earlier than the member's last frame. `Presence` may have begun to
+        // miss the member before it learnt of that frame.
+        let losses = self.losses.iter().filter(|loss| loss.member == address);
+        let heard_times = losses.map(|loss| loss.heard_at);
+        let from = *member.missing_since.get_or_insert_with(|| heard_times.fold(since, Ord::max));
+
+        // The search starts again while we have nobody to ask.
         if !is_connected && !said_goodbye {
             member.searching_since = None;
         }
         let wait_ms = if said_goodbye { MISSED_AFTER_GOODBYE_MS } else { SEARCH_UNSURE_AFTER_MS };
-        let record_at = member.searching_since.get_or_insert(now.mono).plus(wait_ms);
+        let searching_since = *member.searching_since.get_or_insert(now.mono);
+        let record_at = searching_since.plus(wait_ms);
 
         let fact = if is_away || said_goodbye {
             OutageObservation::Missed {
@@ -431,12 +441,13 @@ impl OutageRecorder {
         entries.sort();
         entries.dedup();
         while entries.len() > LOG_ENTRIES_MAX {
-            let mut indexes: BTreeMap<Option<Address>, Vec<usize>> = BTreeMap::new();
-            for (index, entry) in entries.iter().enumerate().filter(|(_, entry)| entry.to.is_some())
-            {
-                indexes.entry(entry.fact.observed_member()).or_default().push(index);
+            let mut closed_by_subject: BTreeMap<Option<Address>, Vec<usize>> = BTreeMap::new();
+            for (index, entry) in entries.iter().enumerate() {
+                if entry.to.is_some() {
+                    closed_by_subject.entry(entry.fact.observed_member()).or_default().push(index);
+                }
             }
-            match indexes.iter().max_by_key(|(_, indexes)| indexes.len()) {
+            match closed_by_subject.iter().max_by_key(|(_, indexes)| indexes.len()) {
                 Some((subject, indexes)) if indexes.len() >= 2 => {
                     let second = entries.remove(indexes[1]);
                     let first = &mut entries[indexes[0]];

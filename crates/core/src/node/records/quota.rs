@@ -1,8 +1,9 @@
-//! Keeps the end of this node's quota free while a program writes urgent calls.
+//! Reserves the last part of this node's quota while a program writes urgent calls.
 //!
-//! The chain takes our records in order, so one that waits for the next round's quota holds up the
-//! renewals of leases behind it. Programs ask what is left, and wait by themselves. The records of
-//! other clients get no number for now, and the API offers them again in the next round.
+//! The chain takes our records in order. So a record that waits for the next round's quota holds up
+//! all records behind it, including the renewals of leases. Programs avoid that by themselves: they
+//! ask how much quota is left, and wait. Writes of other clients that would use the reserve are
+//! refused for now, and the API submits them again in the next round.
 
 use super::Records;
 use crate::contract::event::WriteRequest;
@@ -48,26 +49,33 @@ impl Records {
         &self,
         replica: &Replica,
         now: Now,
-        orders: &[WriteRequest],
+        requests: &[WriteRequest],
     ) -> bool {
         if !self.is_quota_reserved(now.mono) {
             return false;
         }
 
         let last = self.last_own_record_number(replica);
-        let new = orders.iter().filter(|order| {
-            let is_new = order
-                .number
-                .is_none_or(|number| number > last && self.own_records.text_of(number).is_none());
-            is_new && !is_program_topic(&order.topic)
+        let new_client_writes = requests.iter().filter(|request| {
+            let is_new = match request.number {
+                Some(number) => number > last && self.own_records.text_of(number).is_none(),
+                None => true,
+            };
+            is_new && !is_program_topic(&request.topic)
         });
-        let bytes: u64 = new.map(|order| size(&order.topic, &order.content)).sum();
+        let bytes: u64 =
+            new_client_writes.map(|request| size(&request.topic, &request.content)).sum();
 
         let (quota, left) = self.quota(replica, now);
         let reserve = quota / RESERVE_DIVISOR;
+        // Writes that are too large to fit beside the urgent calls in any round are let through.
+        // Otherwise they would be refused for ever.
+        let is_too_large = bytes > quota - 2 * reserve;
+        if bytes == 0 || is_too_large {
+            return false;
+        }
+
         let kept_free = if bytes <= SHORT_WRITE_BYTES { reserve / 4 * 3 } else { reserve };
-        // A list that would fit no round beside the urgent calls must not be refused for ever.
-        (1..=quota - 2 * reserve).contains(&bytes)
-            && self.waiting_bytes(replica) + bytes + kept_free > left
+        self.waiting_bytes(replica) + bytes + kept_free > left
     }
 }

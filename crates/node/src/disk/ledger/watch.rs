@@ -20,7 +20,7 @@ use crate::disk::file_io::{if_found, read_up_to};
 const SUMMARY_FILE: &str = "ledger.summary";
 /// The longest pause between two polls of a ledger that has nothing new.
 const POLL_INTERVAL_MAX: Duration = Duration::from_secs(5);
-/// The time budget of one read. Processing its result blocks the event loop as long again.
+/// The time budget of one read. The event loop needs about as long again to process the result.
 const READ_BUDGET: Duration = Duration::from_millis(5);
 
 /// Polls the PoW ledger.
@@ -59,7 +59,8 @@ impl LedgerPoller {
         now() >= self.next_poll_at + self.poll_interval
     }
 
-    /// Reads the blocks after the follower's tip. One without a tip first gets the summary.
+    /// Reads the blocks after the follower's tip, and schedules the next poll. A follower that has
+    /// no tip yet gets the stored summary first.
     pub fn look(&mut self, follower: &LedgerFollower) -> Input {
         if follower.tip().is_none() && !self.has_tried_stored_summary {
             self.has_tried_stored_summary = true;
@@ -68,13 +69,13 @@ impl LedgerPoller {
             }
         }
         let news = self.file.read(follower.tip(), READ_BUDGET);
-        let is_over = match &news {
+        let should_pause = match &news {
             LedgerNews::Blocks { end, .. } => *end,
             LedgerNews::Gone { .. } | LedgerNews::Anew => false,
             LedgerNews::Fault(_) => true,
         };
         self.next_poll_at = now();
-        if is_over {
+        if should_pause {
             self.next_poll_at += self.poll_interval;
         }
         Input::Ledger(news)

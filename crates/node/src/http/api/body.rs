@@ -1,4 +1,5 @@
-//! Bounds the work on a request's body: what is read of a refused one, and what its JSON may unfold to.
+//! Limits the work that a request's body can cause: how much of a refused body is read, and how much
+//! memory its JSON takes when it is parsed.
 
 use std::time::Duration;
 
@@ -10,13 +11,14 @@ use smol::io::{AsyncRead, AsyncReadExt};
 
 use super::error::ApiError;
 
-/// The most objects and lists in a body. One takes over 600 bytes of memory, and can be written in
-/// five. A list of all voters has 4,096.
+/// The most objects and lists in a body. Each takes over 600 bytes of memory, but as few as five
+/// bytes of JSON. For comparison, a list of all voters has 4,096 objects.
 const JSON_CONTAINERS_MAX: usize = 20_000;
 /// The most values in a body, each of which takes 32 bytes of memory.
 const JSON_VALUES_MAX: usize = 200_000;
-/// The most that is read of a body that nobody needs, and for how long after a refusal.
+/// The most bytes that are read of a body that nobody needs.
 const DISCARDED_BYTES_MAX: usize = 8 << 20;
+/// How long we keep reading a body after we have sent a refusal.
 const LINGER_TIME: Duration = Duration::from_secs(2);
 
 /// Refuses a body that announces more than `bytes_max`, before any of it is read.
@@ -63,7 +65,8 @@ pub async fn discard_body(body: Incoming) {
     }
 }
 
-/// After a refusal has been sent, gives a client that still sends its body a moment to read it.
+/// Keeps reading for a moment after we have sent a refusal, so that a client that is still sending
+/// its body gets to see the refusal.
 pub async fn linger(stream: impl AsyncRead + Unpin) {
     let rest = stream.take(DISCARDED_BYTES_MAX as u64);
     timeout(LINGER_TIME, smol::io::copy(rest, smol::io::sink())).await;

@@ -43,6 +43,7 @@ pub enum Bait {
 /// The result of [`bodyless`].
 #[derive(Debug)]
 pub struct Bodyless {
+    /// The number of honest hosts.
     pub honest: u64,
     /// The number of headers that were announced without a body.
     pub shown: u64,
@@ -57,6 +58,7 @@ pub struct Bodyless {
     /// Slots after the end of the round until every honest host had its seal.
     pub sealed_within: u64,
     pub rounds: u64,
+    /// The number of seals after genesis.
     pub sealed: u64,
     pub violations: Vec<Violation>,
 }
@@ -74,8 +76,8 @@ struct HeaderSender {
 }
 
 impl HeaderSender {
-    /// Announces a variant of `header` whose body includes a message that does not exist.
-    fn announce_without_body(
+    /// The announcement of a variant of `header`, whose body includes a message that does not exist.
+    fn make_announcement(
         &self,
         header: &SignedHeader,
         ids: &[TxId],
@@ -97,17 +99,18 @@ impl HeaderSender {
     fn schedule_headers(&mut self, header: &SignedHeader, ids: &[TxId], context: &ScriptContext) {
         let participants = context.view.participants;
         let clock = participants.network.clock;
-        let into =
-            context.view.now.wall.since(clock.start_of(header.header.round, header.header.slot));
-        let next = context.view.time - into + clock.slot_ms + SEND_AFTER_SLOT_START_MS;
+        let slot_start = clock.start_of(header.header.round, header.header.slot);
+        let elapsed_in_slot_ms = context.view.now.wall.since(slot_start);
+        let next_slot_start = context.view.time - elapsed_in_slot_ms + clock.slot_ms;
+        let late = next_slot_start + SEND_AFTER_SLOT_START_MS;
         let times = match self.bait {
             Bait::InTime => vec![context.view.time],
-            Bait::Late => vec![next],
-            Bait::TwoPerSlot => vec![next, next + clock.slot_ms],
+            Bait::Late => vec![late],
+            Bait::TwoPerSlot => vec![late, late + clock.slot_ms],
         };
         for (number, at) in (0..).zip(times) {
-            self.scheduled
-                .insert(at, Rc::new(self.announce_without_body(header, ids, number, participants)));
+            let message = self.make_announcement(header, ids, number, participants);
+            self.scheduled.insert(at, Rc::new(message));
         }
     }
 }
@@ -185,24 +188,30 @@ pub fn bodyless(seed: &str, kind: NetworkKind, bait: Bait) -> Bodyless {
     let shown = shown.borrow();
     let honest: Vec<usize> = world.honest_hosts().collect();
     let chain = world.honest_tip().map(|tip| world.checks.oracle.chain(&tip.hash));
-    let slots: Vec<u32> = (0..participants.network.clock.slots)
+    let honest_slots: Vec<u32> = (0..participants.network.clock.slots)
         .filter(|slot| slot % ATTACKER_SLOT_INTERVAL != 0)
         .collect();
-    let filled = slots.iter().filter(|slot| {
+    let filled = honest_slots.iter().filter(|slot| {
         let mut blocks = chain.iter().flatten();
         blocks.any(|block| block.round == ATTACK_ROUND && block.slot == Slot(**slot))
     });
     let missed = world.checks.duties.iter().filter(|((host, round, _), why)| {
-        let behind = why.is_some_and(|why| why.name() == "behind");
-        behind && *round == ATTACK_ROUND && world.hosts[*host].honest
+        let was_behind = why.is_some_and(|why| why.name() == "behind");
+        was_behind && *round == ATTACK_ROUND && world.hosts[*host].honest
     });
-    let end = world.finish_time(ATTACK_ROUND.0);
-    let index = runner::honest_seals(&world)
+
+    let round_end = world.finish_time(ATTACK_ROUND.0);
+    let seal_index = runner::honest_seals(&world)
         .iter()
         .find(|seal| seal.closes(ATTACK_ROUND))
         .map_or(SealIndex::GENESIS, |seal| seal.index);
-    let last = honest.iter().map(|host| notes.sealed.get(&(*host, index)).copied());
-    let last = last.map(|at| at.unwrap_or(u64::MAX)).max().unwrap_or(u64::MAX);
+    // A host that never got the seal counts as infinitely late.
+    let seal_times = honest
+        .iter()
+        .map(|host| notes.sealed.get(&(*host, seal_index)).copied().unwrap_or(u64::MAX));
+    let all_sealed_at = seal_times.max().unwrap_or(u64::MAX);
+    let seal_delay_ms = all_sealed_at.saturating_sub(round_end);
+
     Bodyless {
         honest: honest.len() as u64,
         shown: shown.len() as u64,
@@ -211,10 +220,10 @@ pub fn bodyless(seed: &str, kind: NetworkKind, bait: Bait) -> Bodyless {
             .map(|hash| Observations::count_honest(notes.announced_to.get(hash), &world))
             .min()
             .unwrap_or(0),
-        slots: slots.len() as u64,
+        slots: honest_slots.len() as u64,
         filled: filled.count() as u64,
         behind: missed.count() as u64,
-        sealed_within: last.saturating_sub(end).div_ceil(participants.network.clock.slot_ms),
+        sealed_within: seal_delay_ms.div_ceil(participants.network.clock.slot_ms),
         rounds: ROUNDS,
         sealed: runner::honest_seals(&world).len().saturating_sub(1) as u64,
         violations: world.checks.violations.clone(),
