@@ -354,16 +354,16 @@ impl Engine {
         }
 
         let network_before = Rc::clone(node.network());
-        let reader = self.parts.store.reader();
+        let db = self.parts.store.reader();
         let outputs = match recorder {
-            None => node.step(now, input, requests, &reader),
+            None => node.step(now, input, requests, &db),
             Some(recorder) => {
-                let recording_reader = RecordingView::new(&reader);
-                let outputs = node.step(now, input, requests, &recording_reader);
+                let recording_db = RecordingView::new(&db);
+                let outputs = node.step(now, input, requests, &recording_db);
                 let results = self.verifier.take_key_results(false);
                 // A replay would not repeat a failed read, and so would get other outputs.
-                if !reader.has_failed() {
-                    recorder.record_outcome(results, recording_reader, &outputs);
+                if !db.has_failed() {
+                    recorder.record_outcome(results, recording_db, &outputs);
                 }
                 outputs
             }
@@ -374,7 +374,7 @@ impl Engine {
 
         // When a read failed, the core saw nothing there and decided by that: these outputs must
         // not happen.
-        if let Err(error) = reader.finish() {
+        if let Err(error) = db.finish() {
             self.note_damage(&error);
             self.fail(now, &error, error.action());
             return StepOutcome::core_failed();
@@ -592,9 +592,9 @@ impl Engine {
 
     /// Runs `read` on the current state of the database. Fails if any of its reads failed.
     pub fn read<T>(&self, read: impl FnOnce(&dyn DbView) -> T) -> Result<T, StoreError> {
-        let reader = self.parts.store.reader();
-        let value = read(&reader);
-        reader.finish().inspect_err(|error| self.note_damage(error))?;
+        let db = self.parts.store.reader();
+        let value = read(&db);
+        db.finish().inspect_err(|error| self.note_damage(error))?;
         Ok(value)
     }
 
@@ -811,10 +811,10 @@ fn open_node(
         recorder.record_open(now, &setup, &parts.store.reader(), bytes);
     }
 
-    let reader = parts.store.reader();
-    let node = Node::open(setup, now, &reader);
+    let db = parts.store.reader();
+    let node = Node::open(setup, now, &db);
     // A failed read looks like a damaged database to the core.
-    reader.finish().map_err(EngineError::Store)?;
+    db.finish().map_err(EngineError::Store)?;
     node.map_err(EngineError::Core)
 }
 

@@ -1,4 +1,4 @@
-//! Decides what a node writes for an order, and what a reader writes by itself.
+//! Decides what a node writes for a request, and what a reader writes by itself.
 //!
 //! A reader tries its records on the boards' own rule before it writes them. It writes nothing that
 //! it has said already, and repeats a post that its next record would push out.
@@ -20,12 +20,12 @@ const DAYS_DEFAULT: u64 = 7;
 /// A post gets a new note about its list after this time, since a small disk keeps no old records.
 const NOTE_AGE_MS_MAX: u64 = 30 * DAY_MS;
 
-/// What an order comes to.
+/// What a request comes to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Decision {
     /// The notice that it is about.
     pub id: String,
-    /// To be written all or none. Empty if the order repeats what holds already.
+    /// To be written all or none. Empty if the request repeats what holds already.
     pub records: Vec<Draft>,
 }
 
@@ -87,17 +87,17 @@ impl ReaderView {
         &self.postings
     }
 
-    /// Decides on a reader's order. The week that weighs a new poll ends with `sealed_round`.
+    /// Decides on a reader's request. The week that weighs a new poll ends with `sealed_round`.
     pub fn decide(
         mut self,
-        order: &NoticeRequest,
+        request: &NoticeRequest,
         sealed_round: Round,
     ) -> Result<Decision, Refusal> {
         if self.readers.keys.len() == 1 {
             return Err(Refusal::OneReader);
         }
 
-        let id = match order {
+        let id = match request {
             NoticeRequest::Post { text, answers, ends_at, is_exact_end } => {
                 let new = self.draft(text, answers, *ends_at, sealed_round);
                 let notice = self.find_meant(new, ends_at.is_some(), *is_exact_end)?;

@@ -115,7 +115,7 @@ impl AnnouncementsDocument {
 
         let record = tracker.plan.as_ref();
         let reader = record.map(|record| network.address_of(&record.writer).to_string());
-        let obstacle = PayoutRefusal::find(node, has_ledger);
+        let refusal = PayoutRefusal::find(node, has_ledger);
         let state = PlanState {
             plan: record.map(|record| record.plan.clone()).filter(|plan| plan.rounds > 0),
             record: record
@@ -126,14 +126,14 @@ impl AnnouncementsDocument {
             is_by_reader: record.is_some_and(|record| list_readers(node).contains(&record.writer)),
             first_unpaid_round: tracker.schedule.first_unpaid_round(),
             reports_to_repeat: lacking.len(),
-            obstacle: obstacle.map(PayoutRefusal::describe),
+            obstacle: refusal.map(PayoutRefusal::describe),
         };
 
         let unsealed_plans = list_unsealed(node, plan::TOPIC).filter_map(PayoutPlan::parse);
         AnnouncementsDocument {
             state,
             network_id: network.id(),
-            obstacle_code: obstacle.map(|obstacle| obstacle.code().to_owned()),
+            obstacle_code: refusal.map(|refusal| refusal.code().to_owned()),
             ticker: unsealed_plans
                 .filter_map(|plan| plan.ticker)
                 .last()
@@ -172,14 +172,14 @@ impl PayoutRefusal {
         [PayoutRefusal::NoReader, PayoutRefusal::NotRegistered, PayoutRefusal::NoLedger];
 
     fn find(node: &Node, has_ledger: bool) -> Option<PayoutRefusal> {
-        PayoutRefusal::ALL.into_iter().find(|obstacle| match obstacle {
+        PayoutRefusal::ALL.into_iter().find(|refusal| match refusal {
             PayoutRefusal::NoReader => !is_reader(node),
             PayoutRefusal::NotRegistered => node.sealed_state().member(&node.address()).is_none(),
             PayoutRefusal::NoLedger => !has_ledger,
         })
     }
 
-    /// The stable name of this obstacle, for programs.
+    /// The stable name of this refusal, for programs.
     pub fn code(self) -> &'static str {
         match self {
             PayoutRefusal::NoReader => "no_reader",

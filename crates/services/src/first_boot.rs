@@ -86,7 +86,8 @@ enum PageState {
 
 impl PageState {
     /// Looks at the system under `root`. On a new card this opens the hour in which the first
-    /// visitor sets the password. That happens here, before a wish on the card can make the node.
+    /// visitor sets the password. That happens here, before a setup request on the card can make
+    /// the node.
     fn open(root: &Path) -> Result<PageState, CommandError> {
         if !file::exists(&below_root(root, SETUP_UNIT))? {
             return Ok(PageState::Absent);

@@ -5,10 +5,10 @@
 //! password, and then says which network to join, or names a new one. Password and tokens are files
 //! in the node's data directory, so the node has them when it takes the address over.
 //!
-//! The server only validates the wish and leaves it in `SetupFiles`. On a card a root service
-//! fulfils it from there; anywhere else this process does. All state is in files, so after a power
-//! cut everything goes on where it was. `routes` answers the requests, and `restore` turns a backup
-//! file into a wish.
+//! The server only validates the setup request and leaves it in `SetupFiles`. On a card a root
+//! service fulfils it from there; anywhere else this process does. All state is in files, so after
+//! a power cut everything goes on where it was. `routes` answers the requests, and `restore` turns
+//! a backup file into a setup request.
 //!
 //! May import: `first_boot`.
 
@@ -46,13 +46,13 @@ pub(crate) mod server;
 
 /// Holds the address of the page, for `hypernode page`.
 const ADDRESS_FILE: &str = "setup-address";
-/// Holds the wish until its result is final, if this process makes the node.
+/// Holds the setup request until its result is final, if this process makes the node.
 const PENDING_FILE: &str = "setup-pending.toml";
 /// Keeps a second setup out of the directory.
 const LOCK_FILE: &str = "setup.lock";
-/// How often we look for a new wish, and for the node.
+/// How often we look for a new setup request, and for the node.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// How many polls pass between two attempts at the same wish.
+/// How many polls pass between two attempts at the same setup request.
 const RETRY_POLLS: u32 = 50;
 
 /// The setup of one node.
@@ -199,7 +199,7 @@ pub fn port_url(at: Endpoint) -> String {
     base_url.strip_suffix(":80").unwrap_or(&base_url).to_owned()
 }
 
-/// Tries the wishes that the page leaves, until the node exists.
+/// Tries the setup requests that the page leaves, until the node exists.
 async fn make_node(maker: &NodeMaker) -> Result<(), CommandError> {
     while !file::exists(&maker.config)? {
         let Some(mut attempt) = maker.begin()? else {

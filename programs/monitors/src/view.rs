@@ -170,10 +170,10 @@ impl MonitorsView<'_> {
 
     fn why_unknown(&self, tracker: &Tracker) -> String {
         let Tracker { definition, owner, .. } = tracker;
-        // The owner's own obstacle comes first, since that is the one which the owner can remove.
+        // The owner's own error comes first, since that is the one which the owner can fix.
         let mut heard = tracker.heard.get(owner).into_iter().chain(tracker.heard.values());
-        let obstacle = heard.find_map(|heard| match heard.observation.outcome {
-            Outcome::Unable(obstacle) => Some(obstacle),
+        let probe_error = heard.find_map(|heard| match heard.observation.outcome {
+            Outcome::Unable(probe_error) => Some(probe_error),
             Outcome::Up { .. } | Outcome::Down(_) => None,
         });
         let is_ours_at_home = definition.home && *owner == self.homes.own_key;
@@ -191,8 +191,8 @@ impl MonitorsView<'_> {
             format!("one probe has failed, and a second must confirm that {problem}")
         } else if !tracker.probers.is_empty() || self.is_checking(tracker) {
             "there is no result yet".to_owned()
-        } else if let Some(obstacle) = obstacle {
-            explain(obstacle, &definition.check)
+        } else if let Some(probe_error) = probe_error {
+            explain(probe_error, &definition.check)
         } else if definition.is_owner_only() && self.homes.offer_of(owner).is_none() {
             format!("only {} can probe it, and that board does not answer", self.name(owner))
         } else {
@@ -226,14 +226,14 @@ impl MonitorsView<'_> {
 }
 
 /// A board without mDNS reports [`ProbeError::System`], since older members could not read a new case.
-fn explain(obstacle: ProbeError, check: &Check) -> String {
+fn explain(probe_error: ProbeError, check: &Check) -> String {
     let is_local = check
         .host()
         .is_some_and(|host| host.to_ascii_lowercase().trim_end_matches('.').ends_with(".local"));
-    if obstacle == ProbeError::System && is_local {
+    if probe_error == ProbeError::System && is_local {
         "this board cannot look up names in .local: use the device's IP address".to_owned()
     } else {
-        obstacle.to_string()
+        probe_error.to_string()
     }
 }
 

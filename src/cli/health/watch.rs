@@ -241,8 +241,8 @@ fn parse_mute_time(text: &str) -> Result<Deadline, String> {
 fn mute(api: &ApiClient, time: Deadline, json: bool, out: &mut Output) -> CommandResult {
     let seconds = time.at.map_or(now().saturating_add(time.delay.as_secs()), |at| at.0 / 1000);
     let until = Timestamp::from_secs(seconds.min(MUTE_UNTIL_UNIX_MAX));
-    let order = WatchRequest { mute_until: Some(until), ..WatchRequest::default() };
-    let text = api.post("/v1/watch", &order)?;
+    let request = WatchRequest { mute_until: Some(until), ..WatchRequest::default() };
+    let text = api.post("/v1/watch", &request)?;
     if json {
         out.line(text)?;
     } else if time.delay.is_zero() {
@@ -294,8 +294,8 @@ fn request_test_alert(api: &ApiClient, json: bool, out: &mut Output) -> CommandR
     }
 
     let begun = now();
-    let order = WatchRequest { test: true, ..WatchRequest::default() };
-    let mut text = api.post("/v1/watch", &order)?;
+    let request = WatchRequest { test: true, ..WatchRequest::default() };
+    let mut text = api.post("/v1/watch", &request)?;
     let who = watchers.join(", ");
     let seconds = POLL_INTERVAL.as_secs() * u64::from(TEST_ALERT_POLLS_MAX);
     print_stderr(format_args!("asked {who} for a test message; waiting up to {seconds} s"));

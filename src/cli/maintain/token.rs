@@ -218,8 +218,8 @@ impl TokenStore {
         let known = api_types::Token { name: name.clone(), write: false, write_data, created };
         match self {
             TokenStore::Node(api) => {
-                let order = TokenRequest::Accept { name, token: hash.to_owned(), write_data };
-                api.post("/v1/tokens", &order)?;
+                let request = TokenRequest::Accept { name, token: hash.to_owned(), write_data };
+                api.post("/v1/tokens", &request)?;
             }
             TokenStore::File(tokens, _) => {
                 tokens.accept(known.clone(), hash).map_err(|error| failure(&error))?;

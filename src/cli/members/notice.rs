@@ -98,9 +98,9 @@ struct Decline {
 impl Notice {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let api = global.client()?;
-        let order = self.action.map(|action| action.into_order(&api)).transpose()?;
-        let text = match &order {
-            Some(order) => api.post(PATH, order)?,
+        let request = self.action.map(|action| action.into_order(&api)).transpose()?;
+        let text = match &request {
+            Some(request) => api.post(PATH, request)?,
             None => api.fetch_text(PATH)?,
         };
         if global.json {
@@ -112,10 +112,10 @@ impl Notice {
             api::parse(&text)?;
         let is_reader = !postings.is_empty();
         let mut paragraphs = Vec::new();
-        if let Some(order) = &order
+        if let Some(request) = &request
             && let Some(outcome) = &outcome
         {
-            paragraphs.push(describe_outcome(order, outcome));
+            paragraphs.push(describe_outcome(request, outcome));
             notices.retain(|shown| shown.notice.id == outcome.id);
             postings.retain(|posting| posting.notice.id == outcome.id);
         }
@@ -132,7 +132,7 @@ impl Notice {
         if let Some(why) = why_incomplete {
             paragraphs.push(format!("Not known yet: {}.", plain(&why)));
         } else if notices.is_empty() && postings.is_empty() {
-            paragraphs.push(match order {
+            paragraphs.push(match request {
                 Some(_) => "No reader stands behind it any more.".to_owned(),
                 None => "There are no notices or polls.".to_owned(),
             });
@@ -226,8 +226,8 @@ fn find_answer(answers: &[String], typed: &str) -> Option<usize> {
     typed.parse().ok().filter(|row| (1..=answers.len()).contains(row))
 }
 
-fn describe_outcome(order: &NoticeRequest, outcome: &NoticeOutcome) -> String {
-    let done = match order {
+fn describe_outcome(request: &NoticeRequest, outcome: &NoticeOutcome) -> String {
+    let done = match request {
         NoticeRequest::Answer { .. } if outcome.is_repeat => "That is your answer already.",
         NoticeRequest::Answer { .. } => "Your answer is saved.",
         _ if outcome.is_repeat => "This reader has done that already, so nothing was written.",

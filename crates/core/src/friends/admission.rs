@@ -1,7 +1,7 @@
 //! Works out how far the admission of a newcomer is, and which seal will carry it out.
 //!
 //! The sealed state shows a vote only when its round is over, and by then the newcomer is usually
-//! in. So a [`AdmissionForecast`] also counts the ballots that are on their way. It finds the round
+//! in. So an [`AdmissionForecast`] also counts the ballots that are on their way. It finds the round
 //! by letting `rules::decisions` make the next seals in advance, since each seal admits only one
 //! member.
 

@@ -118,12 +118,12 @@ impl Joining {
         ctx: &mut EventContext,
         replica: &Replica,
         members: &mut Members,
-        order: InvitationRequest,
+        invitation_request: InvitationRequest,
     ) -> Result<(), Refusal> {
         if !replica.is_membership_by_vote() || !replica.is_eligible_sender() {
             return Err(Refusal::Unregistered);
         }
-        match order {
+        match invitation_request {
             InvitationRequest::Remember(invitation) => {
                 JoinRequests::remember_invitation(ctx, invitation, replica.sealed_time(ctx.now))
             }

@@ -152,9 +152,9 @@ impl Records {
         for number in self.own_records.numbers_after(self.last_own_record_number(replica)) {
             let record = self.own_records.record(number);
             let key = self.own_records.idempotency_key(number);
-            let order =
+            let write =
                 WriteRequest { topic: record.topic, content: record.content, number: None, key };
-            self.recover_retried_write(ctx, replica, &order);
+            self.recover_retried_write(ctx, replica, &write);
         }
     }
 
@@ -171,22 +171,22 @@ impl Records {
         replica: &Replica,
         storage: &Storage,
         signing: &Signing,
-        orders: Vec<WriteRequest>,
+        writes: Vec<WriteRequest>,
     ) -> Result<Vec<u64>, WriteRefusal> {
         // Recover the writes of a retried list from the chain. Once one write turns out to be new,
         // so are those after it.
-        for order in &orders {
-            if self.own_records.answer_for_retry(order).is_none() {
-                self.recover_retried_write(ctx, replica, order);
+        for write in &writes {
+            if self.own_records.answer_for_retry(write).is_none() {
+                self.recover_retried_write(ctx, replica, write);
             }
-            if self.own_records.answer_for_retry(order).is_none() {
+            if self.own_records.answer_for_retry(write).is_none() {
                 break;
             }
         }
 
         // A retry gets the original answer, even if the node could not accept new writes now.
         let repeated: Option<Result<Vec<u64>, _>> =
-            orders.iter().map(|order| self.own_records.answer_for_retry(order)).collect();
+            writes.iter().map(|write| self.own_records.answer_for_retry(write)).collect();
         if let Some(answer) = repeated {
             // During a recovery, a record that is not final may still get another number.
             if self.is_recovering()
@@ -208,7 +208,7 @@ impl Records {
         // This write may be a retry of one whose record we have not fetched yet.
         let lacks_own = storage.backfill().last_record_before_gap(&replica.key.public()).is_some();
         // A node that seals alone may have forgotten keys while its clock was far ahead.
-        let may_lack_key = orders.iter().any(|order| order.key.is_some())
+        let may_lack_key = writes.iter().any(|write| write.key.is_some())
             && replica.chain().seals().adopted().round > replica.voting_round(ctx.now).next();
         if is_catching_up
             || lacks_own
@@ -221,13 +221,13 @@ impl Records {
 
         let share = replica.sealed_state().record_share(&replica.own_address);
         let rules = replica.chain().rule_set();
-        if self.would_use_reserved_quota(replica, ctx.now, &orders) {
+        if self.would_use_reserved_quota(replica, ctx.now, &writes) {
             return Err(WriteRefusal::Share);
         }
 
         let last = self.last_own_record_number(replica);
         ctx.at_time(replica.time_for_records(ctx.now), |ctx| {
-            self.own_records.submit_all(ctx, orders, last, share, rules)
+            self.own_records.submit_all(ctx, writes, last, share, rules)
         })
     }
 
@@ -241,11 +241,11 @@ impl Records {
         &mut self,
         ctx: &mut EventContext,
         replica: &Replica,
-        order: &WriteRequest,
+        write: &WriteRequest,
     ) {
-        let Some(key) = order.key else { return };
+        let Some(key) = write.key else { return };
         let marked =
-            self.own_records.possible_duplicates_of(order).into_iter().find_map(|number| {
+            self.own_records.possible_duplicates_of(write).into_iter().find_map(|number| {
                 let tx = own_records::find_in_chain(ctx, &replica.key.public(), number)?;
                 let again = sign_record(replica, tx.round, tx.body, Some(key));
                 (again.signature == tx.signature).then_some(again.body)

@@ -197,17 +197,17 @@ impl OwnRecords {
     /// The answer to a repeated write. `None` if we do not know its idempotency key.
     pub(crate) fn answer_for_retry(
         &self,
-        order: &WriteRequest,
+        request: &WriteRequest,
     ) -> Option<Result<u64, WriteRefusal>> {
-        let number = self.number_of(&order.key?)?;
-        let digest = digest(&order.topic, &order.content);
+        let number = self.number_of(&request.key?)?;
+        let digest = digest(&request.topic, &request.content);
         let is_same = self.records.get(&number).is_some_and(|record| record.digest == digest);
         Some(if is_same { Ok(number) } else { Err(WriteRefusal::KeyUsed) })
     }
 
     /// The numbers of recovered records that an earlier try of this write may have made.
-    pub(crate) fn possible_duplicates_of(&self, order: &WriteRequest) -> Vec<u64> {
-        let wanted = digest(&order.topic, &order.content);
+    pub(crate) fn possible_duplicates_of(&self, request: &WriteRequest) -> Vec<u64> {
+        let wanted = digest(&request.topic, &request.content);
         let newest_first = self.recovered_from_chain.iter().rev();
         let same_text = newest_first.clone().filter(|(_, (digest, _))| *digest == wanted);
         let other_text = newest_first.filter(|(_, (digest, _))| *digest != wanted);
@@ -246,7 +246,7 @@ impl OwnRecords {
     pub(crate) fn submit_all(
         &mut self,
         ctx: &mut EventContext,
-        orders: Vec<WriteRequest>,
+        requests: Vec<WriteRequest>,
         last_in_chain: u64,
         quota_bytes: u64,
         rules: RuleSet,
@@ -257,18 +257,18 @@ impl OwnRecords {
         let mut waiting_bytes = self.unsealed_bytes;
 
         // All writes are checked before any is stored, so that a refusal changes nothing.
-        for order in orders {
+        for request in requests {
             // A write is a retry if we know its idempotency key, or its number is taken already.
-            let known = self.answer_for_retry(&order).transpose()?;
-            if let Some(number) = known.or(order.number.filter(|number| *number < next)) {
+            let known = self.answer_for_retry(&request).transpose()?;
+            if let Some(number) = known.or(request.number.filter(|number| *number < next)) {
                 numbers.push(number);
                 continue;
             }
-            if order.number > Some(next) {
+            if request.number > Some(next) {
                 return Err(WriteRefusal::Gap { next });
             }
 
-            let record = Record { number: next, topic: order.topic, content: order.content };
+            let record = Record { number: next, topic: request.topic, content: request.content };
             if !record.is_valid_under(rules) || record.content.is_empty() {
                 return Err(WriteRefusal::Invalid);
             }
@@ -279,7 +279,7 @@ impl OwnRecords {
             }
 
             numbers.push(next);
-            new.push((record, order.key));
+            new.push((record, request.key));
             next += 1;
         }
 

@@ -129,29 +129,29 @@ impl fmt::Display for Verdict {
 
 impl Registration {
     /// Reads a row that registers a masternode, on a network that takes hex addresses only.
-    pub fn read(order: &RegistryRequest, terms: &Terms) -> Result<Registration, Verdict> {
-        Registration::read_with(order, terms, AddressForms::Hex)
+    pub fn read(request: &RegistryRequest, terms: &Terms) -> Result<Registration, Verdict> {
+        Registration::read_with(request, terms, AddressForms::Hex)
     }
 
     /// Reads a row that registers a masternode. The sender becomes its owner.
     pub fn read_with(
-        order: &RegistryRequest,
+        request: &RegistryRequest,
         terms: &Terms,
         forms: AddressForms,
     ) -> Result<Registration, Verdict> {
-        Registration::read_by_rule(order, terms, forms, IpRule::Unique)
+        Registration::read_by_rule(request, terms, forms, IpRule::Unique)
     }
 
     /// Like [`Registration::read_with`], for either rule about IPs.
     pub(crate) fn read_by_rule(
-        order: &RegistryRequest,
+        request: &RegistryRequest,
         terms: &Terms,
         forms: AddressForms,
         rule: IpRule,
     ) -> Result<Registration, Verdict> {
-        let data = RawRegistrationFields::split(&order.data, rule).ok_or(Verdict::BadData)?;
-        let owner = forms.read(&order.sender).ok_or(Verdict::BadSender)?;
-        data.check_source(&order.sender)?;
+        let data = RawRegistrationFields::split(&request.data, rule).ok_or(Verdict::BadData)?;
+        let owner = forms.read(&request.sender).ok_or(Verdict::BadSender)?;
+        data.check_source(&request.sender)?;
         let endpoint = data.parse_endpoint(terms, rule)?;
         let address =
             Address::parse(data.address, terms.prefix).map_err(|_| Verdict::BadAddress)?;
@@ -163,10 +163,10 @@ impl Registration {
     }
 
     /// The texts of the owner's address and of the reward address in a row.
-    pub(crate) fn address_texts(order: &RegistryRequest) -> impl Iterator<Item = &str> {
-        let reward = RawRegistrationFields::split(&order.data, IpRule::Hint)
+    pub(crate) fn address_texts(request: &RegistryRequest) -> impl Iterator<Item = &str> {
+        let reward = RawRegistrationFields::split(&request.data, IpRule::Hint)
             .and_then(|data| data.options.get("reward").copied());
-        [order.sender.as_str()].into_iter().chain(reward)
+        [request.sender.as_str()].into_iter().chain(reward)
     }
 
     /// The data field that `read` turns into this registration.
@@ -192,17 +192,17 @@ pub struct Removal<'a> {
 
 impl<'a> Removal<'a> {
     /// Reads a row that unregisters.
-    pub fn read(order: &'a RegistryRequest) -> Result<Removal<'a>, Verdict> {
-        Removal::read_by_rule(order, IpRule::Unique)
+    pub fn read(request: &'a RegistryRequest) -> Result<Removal<'a>, Verdict> {
+        Removal::read_by_rule(request, IpRule::Unique)
     }
 
     /// Like [`Removal::read`], for either rule about IPs.
     pub(crate) fn read_by_rule(
-        order: &'a RegistryRequest,
+        request: &'a RegistryRequest,
         rule: IpRule,
     ) -> Result<Removal<'a>, Verdict> {
-        let data = RawRegistrationFields::split(&order.data, rule).ok_or(Verdict::BadData)?;
-        data.check_source(&order.sender)?;
+        let data = RawRegistrationFields::split(&request.data, rule).ok_or(Verdict::BadData)?;
+        data.check_source(&request.sender)?;
         let reason = data.options.get("reason").copied();
         Ok(Removal { ip: data.ip, port: data.port, address: data.address, reason })
     }
@@ -308,9 +308,9 @@ mod tests {
 
     fn read(data: &str, terms: &Terms) -> Result<Registration, Verdict> {
         let (sender, data) = (OWNER.to_owned(), data.to_owned());
-        let order =
+        let request =
             RegistryRequest { height: 1, sender, kind: RegistryRequestKind::Register, data };
-        Registration::read(&order, terms)
+        Registration::read(&request, terms)
     }
 
     #[test]
@@ -359,10 +359,10 @@ mod tests {
             ("203.0.113.1:0:", "bad_port", "bad_port"),
         ] {
             let (sender, data) = (OWNER.to_owned(), format!("{start}{ADDRESS}"));
-            let order =
+            let request =
                 RegistryRequest { height: 1, sender, kind: RegistryRequestKind::Register, data };
             let results = [IpRule::Hint, IpRule::Unique].map(|rule| {
-                Registration::read_by_rule(&order, &MAIN, AddressForms::Hex, rule)
+                Registration::read_by_rule(&request, &MAIN, AddressForms::Hex, rule)
                     .map_or_else(|it| it.code().to_owned(), |it| it.endpoint.to_string())
             });
             assert_eq!(results, [as_hint, otherwise], "{start}");

@@ -206,8 +206,8 @@ mod tests {
         network.founders = (1..=4).map(founder).collect();
         let folder = tempfile::tempdir().expect("a folder");
         let store = Store::open(folder.path(), network.id(), 1 << 20).expect("it is made");
-        let reader = store.reader();
-        let mut disk = Overlay::new(&reader);
+        let db = store.reader();
+        let mut disk = Overlay::new(&db);
         let founders = sealed(&mut disk, &mut network);
         let names: Vec<String> = founders
             .voters()

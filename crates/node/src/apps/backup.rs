@@ -102,8 +102,8 @@ async fn show(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Needs the password, because the file has the keys, which cannot be revoked as a token can.
 async fn create(request: &ApiRequest<'_>) -> ApiResult {
-    let order: BackupRequest = request.parse_json_body("bad_password")?;
-    request.check_password(&order.password).await?;
+    let backup_request: BackupRequest = request.parse_json_body("bad_password")?;
+    request.check_password(&backup_request.password).await?;
     if request.engine().backup_facts()?.is_being_restored {
         let action = "keep the file that it came from, and try again later";
         return Err(ApiError::conflict("restoring", "this board is still being restored", action));
@@ -111,14 +111,14 @@ async fn create(request: &ApiRequest<'_>) -> ApiResult {
 
     let _turn = request.app::<BackupApp>().turn.lock().await;
     let mut backup = gather(request).await?;
-    backup.cold_key = provide_cold_key(request, &order).await?;
+    backup.cold_key = provide_cold_key(request, &backup_request).await?;
     // A card that takes no more writes is the best reason for a backup.
     if let Err(error) = LastBackup::of(&backup).write(data_dir(request.handle)?) {
         log::warn!("the time of this backup cannot be saved: {error}");
     }
 
     let salt = random::bytes()?;
-    let file = request.handle.compute(move || backup.encrypt(&order.password, salt)).await;
+    let file = request.handle.compute(move || backup.encrypt(&backup_request.password, salt)).await;
     ok("hypernode.backup_file/1", NewBackup { file })
 }
 
@@ -161,7 +161,7 @@ fn find_registered_reward(request: &ApiRequest<'_>) -> Option<String> {
 /// keeps it elsewhere, or if this node cannot name one at present.
 async fn provide_cold_key(
     request: &ApiRequest<'_>,
-    order: &BackupRequest,
+    backup_request: &BackupRequest,
 ) -> Result<Option<LockedColdKey>, ApiError> {
     let handle = request.handle;
     let dir = data_dir(handle)?;
@@ -172,7 +172,8 @@ async fn provide_cold_key(
     let kept = last.cold_key.take().filter(|kept| sealed.is_none_or(|key| key == kept.public_key));
     let is_first = kept.is_none();
 
-    let earlier = order.earlier_password.as_ref().unwrap_or(&order.password).clone();
+    let earlier =
+        backup_request.earlier_password.as_ref().unwrap_or(&backup_request.password).clone();
     let seed = match kept {
         Some(_) if earlier.is_empty() => return Ok(None),
         Some(kept) => handle.compute(move || kept.unlock(&earlier)).await.map_err(|_| {
@@ -183,7 +184,7 @@ async fn provide_cold_key(
         None => return Ok(None),
     };
 
-    let password = order.password.clone();
+    let password = backup_request.password.clone();
     let salt = random::bytes()?;
     last.cold_key = Some(handle.compute(move || LockedColdKey::new(seed, &password, salt)).await);
 

@@ -156,9 +156,9 @@ impl<'a> BackupImporter<'a> {
 
     /// Checks and stores some items.
     pub(super) fn write(&mut self, items: Vec<Item>) -> Result<(), ArchiveError> {
-        let reader = self.new.store.reader();
-        let batch = self.import.take(&reader, self.target.now, items);
-        reader.finish()?;
+        let db = self.new.store.reader();
+        let batch = self.import.take(&db, self.target.now, items);
+        db.finish()?;
         let batch = batch.map_err(ArchiveError::Unproven)?;
         Ok(self.new.store.persist(&batch)?)
     }
@@ -168,9 +168,9 @@ impl<'a> BackupImporter<'a> {
         let retention = Retention { keep: self.target.keep, room: store.usage()?.disk_pressure() };
         let Some(keep_ms) = retention.keep_ms() else { return Ok(()) };
         loop {
-            let reader = store.reader();
-            let batch: Option<Batch> = self.import.prune(&reader, sealed.round, keep_ms);
-            reader.finish()?;
+            let db = store.reader();
+            let batch: Option<Batch> = self.import.prune(&db, sealed.round, keep_ms);
+            db.finish()?;
             let Some(batch) = batch else { return Ok(()) };
             store.persist(&batch)?;
         }

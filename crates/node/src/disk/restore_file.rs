@@ -73,7 +73,8 @@ pub fn unpack(backup: Backup, way: Option<RestoreMethod>) -> Unpacked {
         // `last` has these.
         made_at: _,
         cold_key: _,
-        // `join --restore` makes the node from these, and the wish adds its settings to those.
+        // `join --restore` makes the node from these, and the setup request adds its settings to
+        // those.
         network: _,
         peers: _,
         port: _,

@@ -1,5 +1,6 @@
-//! Keeps up to date what a later start needs after damage: the copy of the key, the way back, and
-//! the mark that tells a crash. It also ends a node whose database can be repaired without its owner.
+//! Keeps up to date what a later start needs after damage: the copy of the key, the recovery state,
+//! and the mark that tells a crash. It also ends a node whose database can be repaired without its
+//! owner.
 
 use std::path::PathBuf;
 

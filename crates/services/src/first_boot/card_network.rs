@@ -18,7 +18,7 @@ pub(super) fn find_copied_file(folder: &Path) -> Option<&'static str> {
     COPIED_FILE_NAMES.into_iter().find(|name| folder.join(name).exists())
 }
 
-/// Saves the wish to join the network of this file.
+/// Saves the setup request to join the network of this file.
 pub(super) fn save_request(path: &Path) -> Result<(), String> {
     let setup_request = SetupRequest { join: Some(read(path)?), ..SetupRequest::default() };
     join::save(&setup_request).apply().map_err(|error| error.to_string())

@@ -5,7 +5,7 @@
 //! online. On such temporary errors the command exits with 75, and systemd restarts it. Any other
 //! result is final. The latest result is written to a file on the card, and to the [`SetupFiles`].
 //!
-//! The wish stays in a file until its result is final, and `join` and `network new` may be given
+//! The request stays in a file until its result is final, and `join` and `network new` may be given
 //! again wherever they were interrupted. So the work goes on after a power cut.
 
 use std::path::{Path, PathBuf};
@@ -27,7 +27,7 @@ use super::setup_request::{SetupRequest, WISH_BYTES_MAX};
 use crate::new_node::contact_warning;
 use crate::new_node::outcome::{JoinStanding, NodeOutcome};
 
-/// Where a card keeps the wish until the board is online. Only root can write there.
+/// Where a card keeps the request until the board is online. Only root can write there.
 pub(super) const PENDING_JOIN_FILE: &str = "/var/lib/hypernode-first-boot/network.toml";
 /// The file on the boot partition in which the owner can read the result.
 const REPORT_FILE: &str = "hypernode-network.txt";
@@ -41,7 +41,7 @@ pub(crate) struct NodeMaker {
     pub config: PathBuf,
     pub data_dir: PathBuf,
     pub setup_files: SetupFiles,
-    /// The file that holds the wish until its result is final.
+    /// The file that holds the request until its result is final.
     pub pending: PathBuf,
     pub arguments: CommandArguments,
 }
@@ -54,7 +54,7 @@ pub struct CommandArguments {
     pub network_new: Vec<String>,
 }
 
-/// One try to fulfil the wish.
+/// One try to fulfil the request.
 pub(crate) enum Attempt {
     Running(SetupRequest, Child),
     /// The result is known without a command.
@@ -76,7 +76,7 @@ struct ErrorAnswer {
     action: Option<String>,
 }
 
-/// The change that saves a wish until the board is online.
+/// The change that saves a request until the board is online.
 pub(super) fn save(setup_request: &SetupRequest) -> SystemChange {
     SystemChange::File {
         path: PENDING_JOIN_FILE.into(),
@@ -85,7 +85,7 @@ pub(super) fn save(setup_request: &SetupRequest) -> SystemChange {
     }
 }
 
-/// Joins or creates the network of the saved wish. The result goes to `print`, and into a file
+/// Joins or creates the network of the saved request. The result goes to `print`, and into a file
 /// beside `preseed`.
 pub fn run(preseed: &Path, print: impl FnOnce(&str) -> Result<(), CommandError>) -> CommandResult {
     let maker = NodeMaker {
@@ -116,7 +116,7 @@ pub fn run(preseed: &Path, print: impl FnOnce(&str) -> Result<(), CommandError>)
 }
 
 impl NodeMaker {
-    /// Starts an attempt at the newest wish, if there is a wish.
+    /// Starts an attempt at the newest request, if there is a request.
     pub(crate) fn begin(&self) -> Result<Option<Attempt>, CommandError> {
         let has_node = file::exists(&self.config)?;
         if has_node {
@@ -146,7 +146,7 @@ impl NodeMaker {
         }
         let (mut words, input) = setup_request.command_args_and_stdin();
         if setup_request.network.is_some() {
-            // The power may have failed after the network was created, but before the wish was
+            // The power may have failed after the network was created, but before the request was
             // deleted.
             if has_node {
                 let told = "This board has a network already, so no other one was made.\n";
@@ -166,8 +166,8 @@ impl NodeMaker {
         Ok(Attempt::Running(setup_request, child))
     }
 
-    /// Writes what the node is to find in its data directory, and replaces what an earlier wish has
-    /// left there. Settings do not go into the configuration, which the page could not change.
+    /// Writes what the node is to find in its data directory, and replaces what an earlier request
+    /// has left there. Settings do not go into the configuration, which the page could not change.
     fn write_data_files(&self, setup_request: &SetupRequest) -> std::io::Result<()> {
         let way = setup_request.returning().map(|(way, _)| way);
         let Unpacked { mut pending, mut last, payouts } =
@@ -181,7 +181,8 @@ impl NodeMaker {
         SettingsFile::in_dir(&self.data_dir).write(&setup_request.settings())
     }
 
-    /// Tells the page how an attempt has ended, and forgets the wish unless another attempt follows.
+    /// Tells the page how an attempt has ended, and forgets the request unless another attempt
+    /// follows.
     pub(crate) fn conclude(
         &self,
         outcome: &Result<String, CommandError>,
@@ -203,7 +204,7 @@ impl NodeMaker {
         if is_final { file::remove(&self.pending) } else { Ok(()) }
     }
 
-    /// Deletes the wish and its progress, when the node exists.
+    /// Deletes the request and its progress, when the node exists.
     pub(crate) fn clean_up(&self) -> Result<(), CommandError> {
         self.setup_files.clear()?;
         file::remove(&self.pending)

@@ -231,7 +231,8 @@ fn read<T: DeserializeOwned>(section: Value) -> Result<T, SectionError> {
     })
 }
 
-/// The section `[hypernode]` has a wish, or the line that lets the owner set a new password, or both.
+/// The section `[hypernode]` has a setup request, or the line that lets the owner set a new
+/// password, or both.
 fn hypernode_section_changes(mut section: Value) -> Result<Vec<SystemChange>, SectionError> {
     let mut changes = Vec::new();
     if let Some(table) = section.as_table_mut() {

@@ -1,8 +1,8 @@
 //! The two files through which the setup page talks with the job that makes the node.
 //!
 //! On a card the page's server has no privileges, and that job is root. The files are in the node's
-//! data directory, which the server owns. So the job does not trust the wish: it follows no link,
-//! validates the text again, and never repeats a text that it refuses.
+//! data directory, which the server owns. So the job does not trust the request: it follows no
+//! link, validates the text again, and never repeats a text that it refuses.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -21,7 +21,7 @@ use super::setup_request::{SetupRequest, WISH_BYTES_MAX};
 const WISH_FILE: &str = "setup-wish.toml";
 const PROGRESS_FILE: &str = "setup-progress.json";
 
-/// The wish that the page has left, and what has become of the last one.
+/// The request that the page has left, and what has become of the last one.
 #[derive(Debug, Clone)]
 pub(crate) struct SetupFiles {
     data_dir: PathBuf,
@@ -51,12 +51,12 @@ impl SetupFiles {
         SetupFiles { data_dir: data_dir.to_owned() }
     }
 
-    /// Leaves a wish, which replaces any earlier one.
+    /// Leaves a request, which replaces any earlier one.
     pub(crate) fn leave(&self, setup_request: &SetupRequest) -> Result<(), CommandError> {
         file::replace(&self.data_dir.join(WISH_FILE), setup_request.to_toml().as_bytes(), 0o600)
     }
 
-    /// Whether a wish waits to be taken.
+    /// Whether a request waits to be taken.
     pub(crate) fn has_request(&self) -> bool {
         fs::symlink_metadata(self.data_dir.join(WISH_FILE)).is_ok()
     }
@@ -79,7 +79,7 @@ impl SetupFiles {
         file::replace(&self.data_dir.join(PROGRESS_FILE), text.as_bytes(), 0o600)
     }
 
-    /// Moves a waiting wish to the file `pending`, or deletes it if it is invalid. It is deleted
+    /// Moves a waiting request to the file `pending`, or deletes it if it is invalid. It is deleted
     /// last, so a power cut cannot lose it.
     pub(super) fn move_request(&self, pending: &Path) -> Result<(), CommandError> {
         if !self.has_request() {
@@ -95,7 +95,7 @@ impl SetupFiles {
             file::replace(pending, setup_request.to_toml().as_bytes(), 0o600)?;
             self.report(&Progress::Working)?;
         }
-        // The page may have left a newer wish while we wrote.
+        // The page may have left a newer request while we wrote.
         let is_same = self.read(WISH_FILE) == text;
         if is_same { file::remove(&self.data_dir.join(WISH_FILE)) } else { Ok(()) }
     }

@@ -14,7 +14,8 @@ use hypernode_node::settings::contact::parse_contact;
 use hypernode_node::settings::saved::SavedSettings;
 use serde::{Deserialize, Serialize};
 
-/// The largest wish in bytes, as TOML or JSON. It may hold a network file with its quotes escaped.
+/// The largest request in bytes, as TOML or JSON. It may hold a network file with its quotes
+/// escaped.
 pub const WISH_BYTES_MAX: u64 = 2 * network_file::FILE_BYTES_MAX;
 
 /// The network that a board is to join or make, as its owner has typed it.
@@ -48,7 +49,7 @@ pub(crate) struct SetupRequest {
     pub peer: Option<String>,
 }
 
-/// Why a wish is refused.
+/// Why a request is refused.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}{why}", .key.map(|key| format!("{key}: ")).unwrap_or_default())]
 pub(crate) struct ValidationError {
@@ -112,7 +113,7 @@ impl SetupRequest {
         Ok(self)
     }
 
-    /// The text of the file in which a wish waits.
+    /// The text of the file in which a request waits.
     pub(crate) fn to_toml(&self) -> String {
         toml::to_string(self).expect("it is plain data")
     }

@@ -79,14 +79,14 @@ impl Routes for RescueRoutes<'_> {
         match (head.uri.path(), &head.method) {
             ("/rescue", &Method::GET | &Method::HEAD) => Ok(self.state(server.is_owner(head)?)),
             ("/rescue", &Method::POST) => {
-                let order: RescueRequest = server.read_order(head, body).await?;
+                let request: RescueRequest = server.read_order(head, body).await?;
                 // As on the node, a token alone can neither take the key nor give it up.
-                if order.way == RepairAction::Download
-                    || (order.way.is_irreversible() && server.requires_password()?)
+                if request.way == RepairAction::Download
+                    || (request.way.is_irreversible() && server.requires_password()?)
                 {
-                    server.check_password(&order.password).await?;
+                    server.check_password(&request.password).await?;
                 }
-                self.carry_out(order).await
+                self.carry_out(request).await
             }
             _ => {
                 let status = StatusCode::SERVICE_UNAVAILABLE;
@@ -173,8 +173,8 @@ impl<'a> RescueRoutes<'a> {
         json("hypernode.rescue/1", &RescueDocument { trouble })
     }
 
-    async fn carry_out(&self, order: RescueRequest) -> Result<FullResponse, ApiError> {
-        let RescueRequest { way, file, password, preview } = order;
+    async fn carry_out(&self, request: RescueRequest) -> Result<FullResponse, ApiError> {
+        let RescueRequest { way, file, password, preview } = request;
         let _turn = self.repairing.lock().await;
         let trouble = self.trouble();
         if self.is_done() || !trouble.ways.contains(&way) {

@@ -1,5 +1,5 @@
-//! Opens the backup file that the owner has chosen on the setup page, and turns it into a wish. The
-//! password goes no further than this.
+//! Opens the backup file that the owner has chosen on the setup page, and turns it into a setup
+//! request. The password goes no further than this.
 
 use std::fmt;
 
@@ -88,7 +88,8 @@ impl fmt::Display for BackupSummary {
 }
 
 impl RestoreRequest {
-    /// What the page shows of the file, and the wish if a way is chosen. This takes seconds.
+    /// What the page shows of the file, and the setup request if a way is chosen. This takes
+    /// seconds.
     pub(crate) fn open(self) -> Result<(BackupSummary, Option<SetupRequest>), ApiError> {
         let backup = Backup::decrypt(&self.file, &self.password).map_err(refuse)?;
         let network = Network::parse(&backup.network).map_err(|_| refuse(BackupError::Newer))?;

@@ -71,10 +71,10 @@ impl Routes for SetupRoutes<'_> {
             }
             ("/setup/preview", &Method::POST) => preview(&server.read_order(head, body).await?),
             ("/setup/restore", &Method::POST) => {
-                let order: RestoreRequest = server.read_order(head, body).await?;
-                let password = order.password.clone();
+                let request: RestoreRequest = server.read_order(head, body).await?;
+                let password = request.password.clone();
                 let (summary, setup_request) =
-                    run_in_turn(&self.decrypting, move || order.open()).await?;
+                    run_in_turn(&self.decrypting, move || request.open()).await?;
                 let Some(mut setup_request) = setup_request else {
                     return Ok(json("hypernode.setup_backup/1", &summary));
                 };
@@ -119,7 +119,7 @@ impl<'a> SetupRoutes<'a> {
     }
 }
 
-/// Describes the network that a wish would join, and changes nothing.
+/// Describes the network that a setup request would join, and changes nothing.
 fn preview(setup_request: &SetupRequest) -> Result<FullResponse, ApiError> {
     let public = match JoinTarget::parse(setup_request.join.as_deref().unwrap_or_default()) {
         Ok(JoinTarget::Public(network)) => Some(NetworkSummary::new(&network)),

@@ -31,7 +31,7 @@ struct Run<'a> {
     config: Option<&'a Path>,
     source: Option<Source>,
     is_unattended: bool,
-    dead_end: Option<StuckUpdateError>,
+    stuck_error: Option<StuckUpdateError>,
     expires_at: Option<Timestamp>,
 }
 
@@ -55,7 +55,7 @@ pub fn run(
         bridge::keep_settings_whole()?;
     }
 
-    let mut run = Run { config, source, is_unattended, dead_end: None, expires_at: None };
+    let mut run = Run { config, source, is_unattended, stuck_error: None, expires_at: None };
     let result = run.update();
     run.publish(&result);
     result
@@ -155,7 +155,7 @@ impl Run<'_> {
             }
             Next::Stop(why) => {
                 let failure = why.failure();
-                self.dead_end = Some(why);
+                self.stuck_error = Some(why);
                 Err(failure)
             }
         }
@@ -253,12 +253,12 @@ impl Run<'_> {
             }
             _ => status::stale_source(),
         };
-        if silence.is_some() && self.dead_end.is_none() {
+        if silence.is_some() && self.stuck_error.is_none() {
             let refusal = settings.as_ref().and_then(description::last_refusal);
-            self.dead_end = refusal.map(StuckUpdateError::Refused);
+            self.stuck_error = refusal.map(StuckUpdateError::Refused);
         }
 
-        let problem = match (&self.dead_end, result) {
+        let problem = match (&self.stuck_error, result) {
             (Some(why), _) => {
                 let failure = why.failure();
                 let remedy = why.remedy().text();
@@ -270,7 +270,7 @@ impl Run<'_> {
             }
             (None, _) => silence,
         };
-        let remedy = self.dead_end.map(|dead_end| dead_end.remedy());
+        let remedy = self.stuck_error.map(|stuck_error| stuck_error.remedy());
         let findings = Findings { problem, remedy, expires_at: self.expires_at };
         node_link::publish(settings.map(|settings| settings.policy), findings);
     }

@@ -74,7 +74,7 @@ impl Next<'_> {
 /// Chooses the next step. Without an offer, that is usually [`Next::Fetch`].
 pub(super) fn next_step(facts: Facts<'_>) -> Next<'_> {
     // Why the board cannot follow its publishers. It stops for that only if it can install nothing.
-    let mut dead_end = None;
+    let mut stuck_error = None;
 
     // The installed package may name new publishers. That needs no answer from the old address.
     if let Some(trust) = facts.trust
@@ -83,7 +83,7 @@ pub(super) fn next_step(facts: Facts<'_>) -> Next<'_> {
     {
         match check_move(&moved, trust, facts.memory) {
             Ok(()) => return Next::Follow(moved, None),
-            Err(why) => dead_end = Some(why),
+            Err(why) => stuck_error = Some(why),
         }
     }
 
@@ -99,14 +99,15 @@ pub(super) fn next_step(facts: Facts<'_>) -> Next<'_> {
     {
         match check_move(moved, trust, facts.memory) {
             Ok(()) => return Next::Follow(moved.clone(), facts.machine.newer_package(release)),
-            Err(why) => dead_end = Some(why),
+            Err(why) => stuck_error = Some(why),
         }
-    } else if dead_end.is_none() && facts.trust.is_some() && facts.machine.has_outlived(release) {
-        dead_end = Some(StuckUpdateError::UnmarkedBridge);
+    } else if stuck_error.is_none() && facts.trust.is_some() && facts.machine.has_outlived(release)
+    {
+        stuck_error = Some(StuckUpdateError::UnmarkedBridge);
     }
 
     // A board that cannot follow still gets the last release of its address.
-    match (choose_package(facts, offer), dead_end) {
+    match (choose_package(facts, offer), stuck_error) {
         (Next::Install(candidate), _) => Next::Install(candidate),
         (_, Some(why)) => Next::Stop(why),
         (next, None) => next,

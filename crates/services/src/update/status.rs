@@ -116,7 +116,7 @@ impl Prospect {
             fetched.as_ref().and_then(|result| result.as_ref().ok()).map(|release| &release.offer);
 
         let trust = if can_move { bridge::read_trust() } else { None };
-        let dead_end = next_step(Facts {
+        let stuck_error = next_step(Facts {
             trust: trust.as_ref(),
             offer,
             kept_bridges: &bridge::kept_bridges(),
@@ -128,11 +128,13 @@ impl Prospect {
 
         let packaged = trust.and_then(|trust| trust.packaged?.move_from(&trust.present));
         let moved = offer.and_then(|offer| offer.moved.clone()).or(packaged);
-        let dead_end =
-            dead_end.or_else(|| description::last_refusal(settings).map(StuckUpdateError::Refused));
+        let stuck_error = stuck_error
+            .or_else(|| description::last_refusal(settings).map(StuckUpdateError::Refused));
         Prospect {
             moved_to: moved.map(|moved| moved.to.source),
-            problem: dead_end.map(|dead_end| dead_end.failure()).or(fetched.and_then(Result::err)),
+            problem: stuck_error
+                .map(|stuck_error| stuck_error.failure())
+                .or(fetched.and_then(Result::err)),
         }
     }
 }

@@ -23,7 +23,7 @@ pub(crate) enum StuckUpdateError {
     UnmarkedBridge,
 }
 
-/// What ends a dead end. The model in `next/model.rs` does it, and so shows that it works.
+/// What frees a stuck update. The model in `next/model.rs` does it, and so shows that it works.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Remedy {
     Unpin,

@@ -27,7 +27,7 @@ pub(super) struct Clients {
 
 struct Write {
     host: usize,
-    order: WriteRequest,
+    request: WriteRequest,
     /// Whether this is an expiring write, as the store makes them. It is submitted only once.
     is_store_call: bool,
     /// When the host first accepted the write, by its own clock.
@@ -59,10 +59,10 @@ impl Clients {
             let kind =
                 if is_store_call { IdempotencyKey::expiring } else { IdempotencyKey::Lasting };
             let key = Some(kind(hash("key", &[&id.to_be_bytes()])));
-            let order = WriteRequest { topic: "sim".to_owned(), content, number: None, key };
+            let request = WriteRequest { topic: "sim".to_owned(), content, number: None, key };
             let mut write = Write {
                 host,
-                order,
+                request,
                 is_store_call,
                 accepted_at: None,
                 outcome: None,
@@ -80,7 +80,7 @@ impl Clients {
         for write in self.writes.iter_mut().filter(|write| write.next_try_at <= now) {
             let number = if write.is_store_call {
                 let node = world.hosts[write.host].node();
-                node.zip(write.order.key).and_then(|(node, key)| node.record_number_of(&key))
+                node.zip(write.request.key).and_then(|(node, key)| node.record_number_of(&key))
             } else {
                 self.retry_count += 1;
                 write.submit(world)
@@ -121,7 +121,7 @@ impl Clients {
         let mut records = final_records(world);
         let mut wrong = Vec::new();
         for write in &self.writes {
-            let text = &write.order.content;
+            let text = &write.request.content;
             let mut alike = records
                 .iter()
                 .filter(|((host, _), (sealed_text, _))| *host == write.host && sealed_text == text);
@@ -150,14 +150,14 @@ impl Clients {
 impl Write {
     /// Sends the request, and returns the record's number if the host has accepted it.
     fn submit(&mut self, world: &mut World) -> Option<u64> {
-        match world.request_blocking(self.host, Request::Write(Box::new(self.order.clone())))? {
+        match world.request_blocking(self.host, Request::Write(Box::new(self.request.clone())))? {
             Answer::Written(Ok(number)) => {
                 self.accepted_at.get_or_insert(world.hosts[self.host].clock.now(world.now).wall);
                 Some(number)
             }
             Answer::Written(Err(WriteRefusal::NotReady | WriteRefusal::Share)) => None,
             other => {
-                let what = format!("answers {:?} with {other:?}", self.order.content);
+                let what = format!("answers {:?} with {other:?}", self.request.content);
                 world.checks.report_violation(world.now, Some(self.host), what);
                 None
             }
@@ -175,7 +175,7 @@ impl Write {
         self.is_waiting = false;
         let first = *self.outcome.get_or_insert(outcome);
         if first != outcome {
-            let what = format!("calls {:?} {first:?}, and later {outcome:?}", self.order.content);
+            let what = format!("calls {:?} {first:?}, and later {outcome:?}", self.request.content);
             world.checks.report_violation(world.now, Some(self.host), what);
         }
     }

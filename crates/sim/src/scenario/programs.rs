@@ -160,8 +160,8 @@ fn read_in_a_large_network_is_told_to_write() {
 }
 
 fn write_record(world: &mut World, host: usize, topic: &str, content: String) {
-    let order = WriteRequest { topic: topic.to_owned(), content, number: None, key: None };
-    world.send_request(host, world.round().unwrap(), Request::Write(Box::new(order)));
+    let request = WriteRequest { topic: topic.to_owned(), content, number: None, key: None };
+    world.send_request(host, world.round().unwrap(), Request::Write(Box::new(request)));
     world.run_until(world.now + 2_000);
 }
 

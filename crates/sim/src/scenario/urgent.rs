@@ -40,8 +40,8 @@ fn member_whose_clock_is_behind_refuses_writes_at_once() {
     for _ in 0..3 {
         let topic = "sim".to_owned();
         let content = "late".to_owned();
-        let order = WriteRequest { topic, content, number: None, key: None };
-        let answer = world.request_blocking(0, Request::Write(Box::new(order)));
+        let request = WriteRequest { topic, content, number: None, key: None };
+        let answer = world.request_blocking(0, Request::Write(Box::new(request)));
         assert_eq!(answer, Some(Answer::Written(Err(WriteRefusal::NotReady))));
         world.run_until(world.now + 15_000);
     }

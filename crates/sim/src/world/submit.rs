@@ -109,8 +109,8 @@ impl World {
         let id = RequestId(self.request_rounds.len() as u64);
         let content = format!("{:bytes$}", format!("host {host}, text {}", id.0));
         self.write_request_texts.insert(id, content.clone());
-        let order = WriteRequest { topic: "sim".to_owned(), content, number: None, key: None };
-        self.send_request(host, round, Request::Write(Box::new(order)));
+        let write = WriteRequest { topic: "sim".to_owned(), content, number: None, key: None };
+        self.send_request(host, round, Request::Write(Box::new(write)));
     }
 
     /// Sends a request to a host's node. Returns `None` unless the node answers at once.

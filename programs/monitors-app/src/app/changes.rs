@@ -49,8 +49,8 @@ pub(super) async fn commit(
         let message = format!("the monitor's secrets cannot be saved: {error}");
         ApiError::storage_failed(message, "see `hypernode check`")
     })?;
-    let orders = texts.iter().cloned().map(write_order).collect();
-    let written = writing::submit(&handle.context, orders, true).await;
+    let writes = texts.iter().cloned().map(write_order).collect();
+    let written = writing::submit(&handle.context, writes, true).await;
     let mut host = app.host()?;
     let now = handle.now().wall;
     if written.is_err() {
@@ -96,7 +96,7 @@ fn is_new_target(present: Option<&Check>, wanted: &Check) -> bool {
     present.is_none_or(|present| present.to_string() != wanted.to_string())
 }
 
-/// The order to write a record of the monitors' topic.
+/// The request to write a record of the monitors' topic.
 pub(super) fn write_order(content: String) -> WriteRequest {
     WriteRequest { topic: MONITORS_TOPIC.to_owned(), content, number: None, key: None }
 }

@@ -30,9 +30,10 @@ pub(super) async fn import(request: &ApiRequest<'_>) -> ApiResult {
     let app = request.app::<MonitorsApp>();
     let own_key = request.engine().public_key();
     let _turn = app.change_lock.lock().await;
-    let order: MonitorImportRequest = request.parse_json_body("bad_monitor")?;
-    let ImportPlan { mut changes, mut outcomes, unplaced, placed } = plan(request, &order)?;
-    if order.preview {
+    let import_request: MonitorImportRequest = request.parse_json_body("bad_monitor")?;
+    let ImportPlan { mut changes, mut outcomes, unplaced, placed } =
+        plan(request, &import_request)?;
+    if import_request.preview {
         return ok("hypernode.monitor-import/1", MonitorImportDocument { monitors: outcomes });
     }
 
@@ -69,19 +70,24 @@ fn refuse(message: String, action: &str) -> ApiError {
     ApiError::bad_request("bad_monitor", message).with_advice(&advice)
 }
 
-fn plan(request: &ApiRequest<'_>, order: &MonitorImportRequest) -> Result<ImportPlan, ApiError> {
-    toml_size::check(&order.text)
+fn plan(
+    request: &ApiRequest<'_>,
+    import_request: &MonitorImportRequest,
+) -> Result<ImportPlan, ApiError> {
+    toml_size::check(&import_request.text)
         .map_err(|error| refuse(error.to_string(), "choose the file of an export"))?;
-    let file = DeTable::parse(&order.text).map_err(|error| {
+    let file = DeTable::parse(&import_request.text).map_err(|error| {
         refuse(
-            toml_error::describe(&order.text, &error),
+            toml_error::describe(&import_request.text, &error),
             "correct the file, which must be TOML as from an export, with straight quotes and plain spaces",
         )
     })?;
     let present = own_monitors(request)?;
     let context = request_context(request.handle)?;
-    read_sections(&order.text, file.get_ref())
-        .and_then(|sections| plan_import(&sections, &present, order.remove_others, &context))
+    read_sections(&import_request.text, file.get_ref())
+        .and_then(|sections| {
+            plan_import(&sections, &present, import_request.remove_others, &context)
+        })
         .map_err(|error| refuse(error.to_string(), &error.1.action))
 }
 

@@ -108,17 +108,17 @@ fn show(request: &ApiRequest<'_>) -> ApiResult {
 /// Adds, changes, pauses, resumes or removes one of our monitors.
 async fn change(request: &ApiRequest<'_>) -> ApiResult {
     let app = request.app::<MonitorsApp>();
-    let mut order: MonitorRequest = request.parse_json_body("bad_monitor")?;
-    let id = MonitorId::new(&request.engine().public_key(), &clean_name(&order.name));
-    let (draft, _) = apply(request, &id, &order)?;
-    let decides_place = order.home.is_some() || order.target.is_some();
-    if decides_place && order.home.is_none() {
-        order.home = placement::is_at_home(&draft).await;
+    let mut monitor_request: MonitorRequest = request.parse_json_body("bad_monitor")?;
+    let id = MonitorId::new(&request.engine().public_key(), &clean_name(&monitor_request.name));
+    let (draft, _) = apply(request, &id, &monitor_request)?;
+    let decides_place = monitor_request.home.is_some() || monitor_request.target.is_some();
+    if decides_place && monitor_request.home.is_none() {
+        monitor_request.home = placement::is_at_home(&draft).await;
     }
     // Each change builds on the one before, so they must not overlap.
     let _turn = app.change_lock.lock().await;
-    let monitor = apply(request, &id, &order)?;
-    let (removed, change) = match order.action {
+    let monitor = apply(request, &id, &monitor_request)?;
+    let (removed, change) = match monitor_request.action {
         MonitorAction::Remove => {
             (Some(describe_by_id(request, id)?), Change::Remove(monitor.0.name))
         }
@@ -126,7 +126,7 @@ async fn change(request: &ApiRequest<'_>) -> ApiResult {
     };
     commit(app, request.handle, &[change]).await?;
     if decides_place {
-        placement::set_unplaced(app, id, order.home.is_none());
+        placement::set_unplaced(app, id, monitor_request.home.is_none());
     }
     let document = match removed {
         Some(document) => document,
@@ -171,19 +171,20 @@ fn take_ping(http: &HttpExchange<'_>, uri: &Uri) -> Result<(), ApiError> {
 async fn exchange_work(request: &ApiRequest<'_>) -> ApiResult {
     let app = request.app::<MonitorsApp>();
     let now = request.now();
-    let order: WorkRequest = request.parse_json_body("bad_order")?;
+    let work_request: WorkRequest = request.parse_json_body("bad_order")?;
     let signal = {
         let mut host = app.host()?;
-        for (ticket, outcome) in order.outcomes {
+        for (ticket, outcome) in work_request.outcomes {
             host.machine.on_outcome(now.wall, ticket, outcome);
         }
-        for (ticket, delivery) in order.deliveries {
+        for (ticket, delivery) in work_request.deliveries {
             host.machine.on_delivery(now.wall, ticket, delivery);
         }
-        if !order.wait || !host.worker.is_present(now.mono) {
+        if !work_request.wait || !host.worker.is_present(now.mono) {
             app.wake();
         }
-        let is_admitted = order.wait && host.worker.admit(now.mono, order.is_fallback);
+        let is_admitted =
+            work_request.wait && host.worker.admit(now.mono, work_request.is_fallback);
         is_admitted.then(|| host.worker.signal())
     };
     let next_work = async {
@@ -290,15 +291,15 @@ fn owner_filter(
     })
 }
 
-/// The definition and the secrets of our monitor `id` after this order.
+/// The definition and the secrets of our monitor `id` after this request.
 fn apply(
     request: &ApiRequest<'_>,
     id: &MonitorId,
-    order: &MonitorRequest,
+    monitor_request: &MonitorRequest,
 ) -> Result<(Definition, Secrets), ApiError> {
     let host = request.app::<MonitorsApp>().host()?;
     let old = host.machine.definition(id);
-    match (order.action, old) {
+    match (monitor_request.action, old) {
         (MonitorAction::Add, Some(_)) => {
             let message = "you have a monitor of this name";
             let action = "change it, or choose another name";
@@ -315,8 +316,8 @@ fn apply(
         }
     }
     let old_secrets = host.secrets_of(id).cloned().unwrap_or_default();
-    let applied =
-        order.apply(old.map(|old| (old, &old_secrets)), &request_context(request.handle)?);
+    let applied = monitor_request
+        .apply(old.map(|old| (old, &old_secrets)), &request_context(request.handle)?);
     applied.map_err(|RequestError { message, action }| {
         ApiError::bad_request("bad_monitor", message).with_advice(&action)
     })

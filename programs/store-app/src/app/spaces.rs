@@ -260,8 +260,8 @@ async fn announce_snapshot(request: &ApiRequest<'_>) -> ApiResult {
     }
     let content = held.to_text();
     let key = Some(hash("snapshot held", &[content.as_bytes()]).into());
-    let order = WriteRequest { topic: snapshot::TOPIC.to_owned(), content, number: None, key };
-    writing::submit(request.context(), vec![order], true).await?.answer(request.context())
+    let write = WriteRequest { topic: snapshot::TOPIC.to_owned(), content, number: None, key };
+    writing::submit(request.context(), vec![write], true).await?.answer(request.context())
 }
 
 /// Fetches a part of a snapshot from another member.

@@ -48,8 +48,8 @@ impl Gone {
         api.require_local()?;
         let gone =
             self.members.iter().flat_map(|word| word.split(',')).filter(|who| !who.is_empty());
-        let order = RecoveryRequest { gone: gone.map(str::to_owned).collect() };
-        if order.gone.is_empty() {
+        let request = RecoveryRequest { gone: gone.map(str::to_owned).collect() };
+        if request.gone.is_empty() {
             return Err(CommandError::usage(
                 "who is gone? `hypernode status` says which voters are not heard",
             ));
@@ -72,7 +72,7 @@ impl Gone {
             ));
         }
 
-        let text = request_checkpoint(api, &order)?;
+        let text = request_checkpoint(api, &request)?;
         let listing: ListingDocument = api::parse(&text)?;
         file::replace_keeping_mode(&path, &network_file::with_checkpoint(&path, &listing)?)?;
         api.reload()?;
@@ -87,7 +87,7 @@ impl Gone {
             listing.electorate.iter().map(|voter| title(voter.name, &voter.address)).collect();
         let index = listing.index;
         let id = listing.id;
-        let gone = order.gone.join(" ");
+        let gone = request.gone.join(" ");
         out.line(format_args!(
             "This node goes on from seal {index}, with the id {id}. The voters are {}.",
             voters.join(", ")
@@ -108,8 +108,8 @@ impl Gone {
 }
 
 /// The checkpoint as JSON. The node may need some rounds before it has the block for it.
-fn request_checkpoint(api: &ApiClient, order: &RecoveryRequest) -> Result<String, CommandError> {
-    let mut answer = api.post("/v1/recovery", order);
+fn request_checkpoint(api: &ApiClient, request: &RecoveryRequest) -> Result<String, CommandError> {
+    let mut answer = api.post("/v1/recovery", request);
     for second in 0..CHECKPOINT_WAIT_ROUNDS_MAX * api.status()?.round_ms / 1000 {
         match &answer {
             Err(failure) if failure.has_code("not_ready") && second == 0 => {
@@ -119,7 +119,7 @@ fn request_checkpoint(api: &ApiClient, order: &RecoveryRequest) -> Result<String
             Ok(_) | Err(_) => break,
         }
         sleep(POLL_INTERVAL);
-        answer = api.post("/v1/recovery", order);
+        answer = api.post("/v1/recovery", request);
     }
     answer
 }

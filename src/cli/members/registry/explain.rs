@@ -105,7 +105,8 @@ impl Explain {
 }
 
 fn report(replay: Replay, ip: Option<&str>) -> OwnerReport {
-    let rows = replay.rows.into_iter().filter(|(order, _)| ip.is_none_or(|ip| names_ip(order, ip)));
+    let rows =
+        replay.rows.into_iter().filter(|(request, _)| ip.is_none_or(|ip| names_ip(request, ip)));
     let dropped = replay.dropped.iter().filter(|(_, member)| has_wanted_ip(member, ip));
     let mut registry: Vec<_> =
         replay.registry.by_owner().filter(|member| has_wanted_ip(member, ip)).collect();
@@ -113,13 +114,13 @@ fn report(replay: Replay, ip: Option<&str>) -> OwnerReport {
 
     OwnerReport {
         rows: rows
-            .map(|(order, verdict)| Row {
-                height: order.height,
-                operation: order.kind.operation(),
+            .map(|(request, verdict)| Row {
+                height: request.height,
+                operation: request.kind.operation(),
                 accepted: verdict == Verdict::Ok,
                 code: verdict.code(),
-                sender: order.sender,
-                data: order.data,
+                sender: request.sender,
+                data: request.data,
                 verdict,
             })
             .collect(),
@@ -137,9 +138,9 @@ fn report(replay: Replay, ip: Option<&str>) -> OwnerReport {
     }
 }
 
-/// The data of an order begins with the IP, as in `IP:PORT:ADDRESS`.
-fn names_ip(order: &RegistryRequest, ip: &str) -> bool {
-    order.data.split_once(':').is_some_and(|(first, _)| first == ip)
+/// The data of a request begins with the IP, as in `IP:PORT:ADDRESS`.
+fn names_ip(request: &RegistryRequest, ip: &str) -> bool {
+    request.data.split_once(':').is_some_and(|(first, _)| first == ip)
 }
 
 fn print(

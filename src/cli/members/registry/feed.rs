@@ -169,14 +169,14 @@ impl Printer {
             self.print(&entry, "its owner holds less than its weight needs", out)?;
         }
 
-        for (order, verdict) in follower.registry().orders(block).zip(&applied.verdicts) {
-            let ip = order.data.split(':').next().unwrap_or_default();
+        for (request, verdict) in follower.registry().orders(block).zip(&applied.verdicts) {
+            let ip = request.data.split(':').next().unwrap_or_default();
             if wanted_ip.is_none_or(|wanted| wanted == ip) {
                 let entry = Entry {
                     height,
-                    sender: order.sender.clone(),
-                    operation: Some(order.kind.operation()),
-                    data: Some(order.data.clone()),
+                    sender: request.sender.clone(),
+                    operation: Some(request.kind.operation()),
+                    data: Some(request.data.clone()),
                     accepted: *verdict == Verdict::Ok,
                     code: verdict.code(),
                 };

@@ -175,7 +175,7 @@ impl Register {
         let is_left_out = may_leave_out && ip == NO_IP;
         let port = self.port.as_deref().unwrap_or(if is_left_out { "0" } else { "6969" });
         let data = format!("{ip}:{port}:{address}{reward}");
-        let order = RegistryRequest {
+        let request = RegistryRequest {
             height: 0,
             sender: owner.clone(),
             kind: RegistryRequestKind::Register,
@@ -186,16 +186,16 @@ impl Register {
         let collateral = (1..=WEIGHT_MAX).map(|weight| u64::from(weight) * network.collateral());
         let link = match network.register_command() {
             Some(_) => None,
-            None => Some(bis_link(owner, order.kind.operation(), &order.data)),
+            None => Some(bis_link(owner, request.kind.operation(), &request.data)),
         };
         let mut report = RegisterReport {
             network: network.name.clone(),
             sender: owner.clone(),
-            operation: order.kind.operation(),
-            data: order.data.clone(),
+            operation: request.kind.operation(),
+            data: request.data.clone(),
             link,
             collateral: collateral.map(|amount| amount.to_string()).collect(),
-            fee: coins(registration_fee(&order.data)),
+            fee: coins(registration_fee(&request.data)),
             code: "ok",
             message:
                 "well formed; with --ledger also collateral and who has registered are checked"
@@ -218,10 +218,12 @@ impl Register {
             report.warnings.push("--ip is left out, since this coin has room only for IPv4".into());
         }
         if let Some(command) = network.register_command() {
-            report.warnings.push(format!("on this coin, register with: {command} {}", order.data));
+            report
+                .warnings
+                .push(format!("on this coin, register with: {command} {}", request.data));
         }
 
-        match self.read(&order, &network) {
+        match self.read(&request, &network) {
             Ok(registration) => {
                 if let Some(path) = &self.ledger {
                     report.judge(global, &registration, path, &network, extent)?;
@@ -261,8 +263,8 @@ impl Register {
     }
 
     /// Validates the registration as far as is possible without a ledger.
-    fn read(&self, order: &RegistryRequest, network: &Network) -> Result<Registration, Verdict> {
-        let registration = read_registration(order, network)?;
+    fn read(&self, request: &RegistryRequest, network: &Network) -> Result<Registration, Verdict> {
+        let registration = read_registration(request, network)?;
 
         // The ledger would accept a reward address with a wrong checksum, and the rewards would be
         // lost. So we look for such typos ourselves.

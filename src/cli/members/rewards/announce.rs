@@ -210,10 +210,10 @@ pub(super) fn fetch_announcements(api: &ApiClient) -> Result<AnnouncementsDocume
 /// Fails unless this node can write records that boards believe.
 pub(super) fn fetch_as_reader(api: &ApiClient) -> Result<AnnouncementsDocument, CommandError> {
     let announced = fetch_announcements(api)?;
-    for obstacle in [PayoutRefusal::NoReader, PayoutRefusal::NotRegistered] {
-        if announced.obstacle_code.as_deref() == Some(obstacle.code()) {
-            return Err(CommandError::new(Exit::Failed, obstacle.code(), obstacle.message())
-                .action(obstacle.advice()));
+    for refusal in [PayoutRefusal::NoReader, PayoutRefusal::NotRegistered] {
+        if announced.obstacle_code.as_deref() == Some(refusal.code()) {
+            return Err(CommandError::new(Exit::Failed, refusal.code(), refusal.message())
+                .action(refusal.advice()));
         }
     }
     Ok(announced)

@@ -74,10 +74,10 @@ pub fn registration_fee(data: &str) -> i128 {
 
 /// Reads a row that registers a node, as the registry of this network would.
 pub fn read_registration(
-    order: &RegistryRequest,
+    request: &RegistryRequest,
     network: &Network,
 ) -> Result<Registration, Verdict> {
-    Registry::of(network).read_registration(order)
+    Registry::of(network).read_registration(request)
 }
 
 impl RegisterTransaction {

@@ -90,13 +90,13 @@ const SAME_REWARD: ChangeRefusal = ChangeRefusal {
 };
 
 impl Situation {
-    /// The goal of a change that begins now. The order's addresses must be checked already.
+    /// The goal of a change that begins now. The request's addresses must be checked already.
     pub(crate) fn make_goal(
         &self,
         kind: ChangeKind,
-        order: &ChangeRequest,
+        request: &ChangeRequest,
     ) -> Result<ChangeGoal, ChangeRefusal> {
-        if order.weight.is_some_and(|weight| !(1..=WEIGHT_MAX).contains(&weight)) {
+        if request.weight.is_some_and(|weight| !(1..=WEIGHT_MAX).contains(&weight)) {
             return Err(BAD_WEIGHT);
         }
         if self.standing.is_void {
@@ -116,17 +116,19 @@ impl Situation {
         let goal =
             ChangeGoal { kind, old_node: None, weight: 1, reward: None, earlier_reward, height };
         if kind.replaces_board() {
-            return self.aim_at_old_board(goal, order);
+            return self.aim_at_old_board(goal, request);
         }
 
         let own = self.own.as_ref().ok_or(NOT_REGISTERED)?;
         let goal = ChangeGoal { weight: own.weight, reward: own.reward.clone(), ..goal };
         match kind {
-            ChangeKind::TopUp => Ok(ChangeGoal { weight: self.higher_weight(own, order)?, ..goal }),
-            ChangeKind::Reward if order.reward.is_none() || order.reward == own.reward => {
+            ChangeKind::TopUp => {
+                Ok(ChangeGoal { weight: self.higher_weight(own, request)?, ..goal })
+            }
+            ChangeKind::Reward if request.reward.is_none() || request.reward == own.reward => {
                 Err(SAME_REWARD)
             }
-            ChangeKind::Reward => Ok(ChangeGoal { reward: order.reward.clone(), ..goal }),
+            ChangeKind::Reward => Ok(ChangeGoal { reward: request.reward.clone(), ..goal }),
             ChangeKind::Leave | ChangeKind::NewBoard | ChangeKind::Stolen => Ok(goal),
         }
     }
@@ -134,7 +136,7 @@ impl Situation {
     /// A change that the ledger calls for: the owner has another node, has given a new reward
     /// address, or holds coins that earn nothing.
     pub(super) fn propose(&self) -> Option<ChangeGoal> {
-        let mut order = ChangeRequest::default();
+        let mut request = ChangeRequest::default();
         let kind = match &self.own {
             // To the board that was replaced, the owner's other node is the new one.
             None if matches!(self.standing.stage, Stage::Ending | Stage::Ended) => return None,
@@ -147,17 +149,17 @@ impl Situation {
                 if !has_never_registered {
                     return None;
                 }
-                order.old_node = Some(dead.address.clone());
+                request.old_node = Some(dead.address.clone());
                 ChangeKind::NewBoard
             }
             Some(_) if self.standing.has_new_reward => {
-                order.reward.clone_from(&self.given.reward);
+                request.reward.clone_from(&self.given.reward);
                 ChangeKind::Reward
             }
             Some(own) if self.affordable_weight(0) > own.weight => ChangeKind::TopUp,
             Some(_) | None => return None,
         };
-        self.make_goal(kind, &order).ok()
+        self.make_goal(kind, &request).ok()
     }
 
     /// Whether a goal is history. Few holders come back to close a change that is complete, and it
@@ -251,9 +253,9 @@ impl Situation {
     fn aim_at_old_board(
         &self,
         goal: ChangeGoal,
-        order: &ChangeRequest,
+        request: &ChangeRequest,
     ) -> Result<ChangeGoal, ChangeRefusal> {
-        if order.old_node.is_none()
+        if request.old_node.is_none()
             && let Some(own) = &self.own
         {
             if goal.kind == ChangeKind::NewBoard {
@@ -269,16 +271,16 @@ impl Situation {
             });
         }
 
-        let goal = ChangeGoal { old_node: Some(self.choose_old_node(order)?), ..goal };
+        let goal = ChangeGoal { old_node: Some(self.choose_old_node(request)?), ..goal };
         let old = self.old_board(&goal);
         // Where the balance gives the weight, the old one is only the least to aim at.
-        let chosen = if self.terms.sender == Sender::Wallet { None } else { order.weight };
+        let chosen = if self.terms.sender == Sender::Wallet { None } else { request.weight };
         let weight = chosen.or(old.map(|old| old.weight)).unwrap_or(1);
         let reward = old.and_then(|old| old.reward.clone()).or(self.given.owner.clone());
         Ok(ChangeGoal { weight, reward, ..goal })
     }
 
-    fn choose_old_node(&self, order: &ChangeRequest) -> Result<String, ChangeRefusal> {
+    fn choose_old_node(&self, request: &ChangeRequest) -> Result<String, ChangeRefusal> {
         let has_address = match self.terms.sender {
             Sender::Wallet => self.given.owner.is_some(),
             Sender::Tool(_) => self.given.reward.is_some(),
@@ -291,7 +293,7 @@ impl Situation {
             return self.other_node().cloned().ok_or(NO_OLD_BOARD);
         }
 
-        let named = order.old_node.as_ref();
+        let named = request.old_node.as_ref();
         let mut meant = self
             .old_boards
             .iter()
@@ -303,11 +305,11 @@ impl Situation {
         }
     }
 
-    fn higher_weight(&self, own: &Entry, order: &ChangeRequest) -> Result<u8, ChangeRefusal> {
+    fn higher_weight(&self, own: &Entry, request: &ChangeRequest) -> Result<u8, ChangeRefusal> {
         if own.weight >= WEIGHT_MAX {
             return Err(HIGHEST_WEIGHT);
         }
-        let chosen = order.weight.unwrap_or(own.weight + 1);
+        let chosen = request.weight.unwrap_or(own.weight + 1);
         if chosen <= own.weight {
             return Err(BAD_WEIGHT);
         }

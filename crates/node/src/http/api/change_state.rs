@@ -11,7 +11,7 @@ use smol::channel::{Receiver, Sender};
 use super::error::ApiError;
 use crate::api_types::{Invitation, ListingDocument};
 
-/// Opens the backup file in a request. Returns its summary, and the wish that restores it.
+/// Opens the backup file in a request. Returns its summary, and the setup request that restores it.
 pub type BackupOpener = fn(&Value) -> Result<(Value, Value), ApiError>;
 
 /// Prepares the files of a change. That takes the configuration, which the API does not know.
@@ -22,8 +22,9 @@ pub trait ChangeFiles {
     fn preview(&self, text: &str) -> Result<(Option<Invitation>, Value), ApiError>;
     /// A plain function, since it takes seconds and so runs on another thread.
     fn backup_opener(&self) -> BackupOpener;
-    /// Validates and stores what a new node is to join or found. It replaces an earlier wish.
-    fn save_request(&mut self, wish: &Value) -> Result<(), ApiError>;
+    /// Validates and stores what a new node is to join or found. It replaces an earlier setup
+    /// request.
+    fn save_request(&mut self, setup_request: &Value) -> Result<(), ApiError>;
     /// Begins or continues an attempt to make that node. Returns `None` while the attempt runs,
     /// and `Restarting` once the node is made.
     fn make_node(&mut self) -> Result<Option<ChangeProgress>, ApiError>;

@@ -132,7 +132,7 @@ pub(crate) async fn change_invitations(request: &ApiRequest<'_>) -> ApiResult {
     ok("hypernode.revoked/1", ended)
 }
 
-/// The order with which the core remembers an invitation, so that it can be revoked.
+/// The request with which the core remembers an invitation, so that it can be revoked.
 fn remember_order(key: PublicKey, document: &InvitationDocument) -> InvitationRequest {
     let until_hour = document.voucher().map_or(0, |voucher| voucher.until_hour);
     InvitationRequest::Remember(OpenInvitation { key, until_hour })
@@ -205,7 +205,7 @@ fn promising_hosts(node: &Node, entry_points: &[HostPort]) -> Vec<HostPort> {
     hosts
 }
 
-/// Prepares the core's order to revoke invitations or decline a request, and the answer that says
+/// Prepares the core's request to revoke invitations or decline a joiner, and the answer that says
 /// what it ends.
 fn plan_revocation(
     context: &ApiContext,
@@ -260,8 +260,8 @@ fn summarize_revocation(node: &Node, invitations: &[OpenInvitation]) -> EndedInv
     }
 }
 
-async fn submit_order(context: &ApiContext, order: InvitationRequest) -> Result<(), ApiError> {
-    match ask_core(context, Request::Invitation(Box::new(order))).await? {
+async fn submit_order(context: &ApiContext, request: InvitationRequest) -> Result<(), ApiError> {
+    match ask_core(context, Request::Invitation(Box::new(request))).await? {
         Answer::Acknowledged(Ok(())) => Ok(()),
         Answer::Acknowledged(Err(Refusal::PoolFull)) => Err(ApiError::unprocessable(
             "not_revoked",

@@ -104,26 +104,26 @@ pub(crate) fn serve_absent_members(request: &ApiRequest<'_>) -> ApiResult {
 /// Takes a watcher's report, and answers with the members that are away and the notices that it
 /// must send.
 pub(crate) async fn poll_outage_alerts(request: &ApiRequest<'_>) -> ApiResult {
-    let mut order: WatchRequest = request.parse_json_body("bad_watch")?;
+    let mut watch_request: WatchRequest = request.parse_json_body("bad_watch")?;
     if request.query.is_set("memory_lost") {
         request.service.damaged_files.borrow_mut().note_watcher_loss(request.now().mono);
     }
-    if let Some(report) = order.sending.take() {
+    if let Some(report) = watch_request.sending.take() {
         ask_core(request.context(), Request::Sending(Box::new(report))).await?;
     }
 
-    let can_tell = order.can_tell;
-    if can_tell && !order.is_fallback && request.client.access == Access::Owner {
+    let can_tell = watch_request.can_tell;
+    if can_tell && !watch_request.is_fallback && request.client.access == Access::Owner {
         request.handle.alert_service.on_poll(request.now().mono);
     }
     // Only this program knows which alerts are wanted, so another client must not end them.
     let delegates = can_tell && request.engine().network().source == Source::Ledger;
     if delegates {
-        let call = Box::new(order.delegation.clone());
+        let call = Box::new(watch_request.delegation.clone());
         ask_core(request.context(), Request::Delegation(call)).await?;
     }
     let Answer::Watched(notices) =
-        ask_core(request.context(), Request::Watch(Box::new(order.call()))).await?
+        ask_core(request.context(), Request::Watch(Box::new(watch_request.call()))).await?
     else {
         return Err(no_storage_error());
     };
@@ -153,17 +153,17 @@ pub(crate) async fn poll_outage_alerts(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Votes for a decision, or takes the vote back.
 pub(crate) async fn vote(request: &ApiRequest<'_>) -> ApiResult {
-    let mut order: BallotRequest = request.parse_json_body("bad_vote")?;
+    let mut ballot_request: BallotRequest = request.parse_json_body("bad_vote")?;
 
     let vote = {
         let engine = request.engine();
-        let is_for = order.is_for;
+        let is_for = ballot_request.is_for;
         let node = engine.node()?;
-        if let Some(who) = order.decision.member_mut() {
+        if let Some(who) = ballot_request.decision.member_mut() {
             *who = lookup::expand_member(node, who, Purpose::Vote)?;
         }
 
-        let vote = match order.decision {
+        let vote = match ballot_request.decision {
             // Such a network needs no upgrade. That is no error, since scripts make a network and
             // then upgrade it.
             WantedDecision::Upgrade { .. } if engine.network().begins_with_todays_rules() => {
@@ -178,7 +178,7 @@ pub(crate) async fn vote(request: &ApiRequest<'_>) -> ApiResult {
                 check_upgrade(&status, node.rule_switch_status(request.now()), needs_all_members)
                     .map(|()| Request::Upgrade { is_for })
             }
-            _ => order
+            _ => ballot_request
                 .decision(node.sealed_state(), engine.network())
                 .map(|decision| Request::Vote { decision, is_for }),
         };
@@ -190,7 +190,7 @@ pub(crate) async fn vote(request: &ApiRequest<'_>) -> ApiResult {
     match ask_core(request.context(), vote).await? {
         Answer::Acknowledged(Ok(())) => {
             if is_own_drop {
-                note_wish_to_leave(request.handle, order.is_for);
+                note_wish_to_leave(request.handle, ballot_request.is_for);
             }
             list(request)
         }

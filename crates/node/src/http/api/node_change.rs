@@ -78,12 +78,12 @@ pub(super) fn show(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Describes the network that a pasted text would join, and changes nothing.
 pub(super) async fn preview(request: &ApiRequest<'_>) -> ApiResult {
-    let wish: Value = request.parse_json_body("bad_wish")?;
-    if wish["file"].is_string() {
-        let (summary, _) = open_backup(request.service, wish).await?;
+    let setup_request: Value = request.parse_json_body("bad_wish")?;
+    if setup_request["file"].is_string() {
+        let (summary, _) = open_backup(request.service, setup_request).await?;
         return ok("hypernode.setup_backup/1", summary);
     }
-    let public = check_target(request, &wish)?;
+    let public = check_target(request, &setup_request)?;
     ok(
         "hypernode.setup_preview/1",
         serde_json::json!({ "own_network": is_own_network(request, &public), "public": public }),
@@ -179,26 +179,26 @@ fn ask_for_repair(request: &ApiRequest<'_>) -> Result<(), ApiError> {
 
 async fn take_wish(
     request: &ApiRequest<'_>,
-    mut wish: Value,
+    mut setup_request: Value,
     wants_new_key: bool,
     page_password: &str,
 ) -> Result<ChangeState, ApiError> {
-    if wish["file"].is_string() {
-        let has_other_password = wish["password"] != page_password;
-        (_, wish) = open_backup(request.service, wish).await?;
-        if let Some(fields) = wish.as_object_mut() {
+    if setup_request["file"].is_string() {
+        let has_other_password = setup_request["password"] != page_password;
+        (_, setup_request) = open_backup(request.service, setup_request).await?;
+        if let Some(fields) = setup_request.as_object_mut() {
             fields.insert("has_other_password".to_owned(), has_other_password.into());
         }
     }
 
-    let target = check_target(request, &wish)?;
+    let target = check_target(request, &setup_request)?;
     let keeps_key = is_own_network(request, &target) && !wants_new_key;
     let mut files = request.service.change.files()?;
-    if keeps_key && let Some(line) = wish["join"].as_str() {
+    if keeps_key && let Some(line) = setup_request["join"].as_str() {
         files.plan_newer_line(line)?;
         return Ok(ChangeState::Restarting);
     }
-    files.save_request(&wish)?;
+    files.save_request(&setup_request)?;
     Ok(ChangeState::Working)
 }
 
@@ -207,9 +207,9 @@ fn is_own_network(request: &ApiRequest<'_>, summary: &Value) -> bool {
     summary["id"] == request.engine().network().id().to_string()
 }
 
-async fn open_backup(service: &ApiState, order: Value) -> Result<(Value, Value), ApiError> {
+async fn open_backup(service: &ApiState, body: Value) -> Result<(Value, Value), ApiError> {
     let open = service.change.files()?.backup_opener();
-    service.handle.compute(move || open(&order)).await
+    service.handle.compute(move || open(&body)).await
 }
 
 /// A token can be stolen, and these changes cannot be revoked with it. So they need the password,
@@ -237,8 +237,8 @@ fn is_blocked(status: &Status) -> bool {
 
 /// Refuses an invitation that leads to where this node is already, since it would only lose its
 /// place. Returns the summary of a public network, or null.
-fn check_target(request: &ApiRequest<'_>, wish: &Value) -> Result<Value, ApiError> {
-    let Some(text) = wish["join"].as_str() else { return Ok(Value::Null) };
+fn check_target(request: &ApiRequest<'_>, setup_request: &Value) -> Result<Value, ApiError> {
+    let Some(text) = setup_request["join"].as_str() else { return Ok(Value::Null) };
     let (invitation, summary) = request.service.change.files()?.preview(text)?;
 
     let engine = request.engine();
@@ -286,7 +286,7 @@ async fn check_recovery(request: &ApiRequest<'_>, gone: &[String]) -> Result<(),
 /// Does the work of all changes, and returns when the node is to restart.
 pub(crate) async fn work(service: &ApiState) {
     let change = &service.change;
-    // A wish from before the start may be waiting.
+    // A setup request from before the start may be waiting.
     let mut is_busy = change.files().is_ok();
     while change.state() != ChangeState::Restarting {
         let has_voted = vote_to_drop_gone_members(service).await;

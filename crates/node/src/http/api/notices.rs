@@ -78,12 +78,12 @@ fn describe_for_visitor(
 
 /// Writes a reader's statement or a holder's answer, and answers like [`show`].
 pub(super) async fn change(request: &ApiRequest<'_>) -> ApiResult {
-    let order: NoticeRequest = request.parse_json_body("bad_notice")?;
-    // Two orders at once would each be decided without the records of the other.
+    let notice_request: NoticeRequest = request.parse_json_body("bad_notice")?;
+    // Two requests at once would each be decided without the records of the other.
     let writing = request.service.notice_writer.lock().await;
-    let Decision { id, records } = match &order {
+    let Decision { id, records } = match &notice_request {
         NoticeRequest::Answer { id, answer } => decide_on_answer(request, id, *answer)?,
-        order => decide_as_reader(request, order)?,
+        notice_request => decide_as_reader(request, notice_request)?,
     };
 
     let is_repeat = records.is_empty();
@@ -93,7 +93,7 @@ pub(super) async fn change(request: &ApiRequest<'_>) -> ApiResult {
     drop(writing);
 
     let mut changed_words = Vec::new();
-    if let NoticeRequest::Post { text, answers, .. } = &order {
+    if let NoticeRequest::Post { text, answers, .. } = &notice_request {
         changed_words.extend(list_changed_words(text));
         changed_words.extend(answers.iter().flat_map(|answer| list_changed_words(answer)));
     }
@@ -119,12 +119,15 @@ fn decide_on_answer(
     decide_answer(poll, answer, earlier.index, &node.network().clock, now).map_err(refuse)
 }
 
-fn decide_as_reader(request: &ApiRequest<'_>, order: &NoticeRequest) -> Result<Decision, ApiError> {
+fn decide_as_reader(
+    request: &ApiRequest<'_>,
+    notice_request: &NoticeRequest,
+) -> Result<Decision, ApiError> {
     let engine = request.engine();
     let node = engine.node()?;
     let view = read_view(&engine, node, request.now().wall)?.map_err(refuse)?;
     require_caught_up(request)?;
-    view.decide(order, node.sealed_state().round).map_err(refuse)
+    view.decide(notice_request, node.sealed_state().round).map_err(refuse)
 }
 
 fn refuse(refusal: Refusal) -> ApiError {

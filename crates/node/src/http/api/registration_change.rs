@@ -20,23 +20,23 @@ pub(crate) fn preview(request: &ApiRequest<'_>) -> ApiResult {
     let kind = serde_json::from_slice(name.to_string().as_bytes()).map_err(|_| {
         ApiError::bad_query("kind must be new_board, stolen, top_up, reward or leave")
     })?;
-    let order = ChangeRequest {
+    let change_request = ChangeRequest {
         kind: Some(kind),
         weight: query.number("weight").map(|weight| u8::try_from(weight).unwrap_or(u8::MAX)),
         reward: query.text("reward")?,
         old_node: query.text("old_node")?,
     };
 
-    let (mut situation, goal) = prepare(request, kind, order)?;
+    let (mut situation, goal) = prepare(request, kind, change_request)?;
     situation.adopt(&goal);
     ok("hypernode.change/1", plan(&situation, &goal))
 }
 
 /// Begins a change, or ends the guidance. Answers like `GET /v1/masternode`.
 pub(crate) async fn choose(request: &ApiRequest<'_>) -> ApiResult {
-    let order: ChangeRequest = request.parse_json_body("bad_change")?;
-    match order.kind {
-        Some(kind) => begin(request, kind, order)?,
+    let change_request: ChangeRequest = request.parse_json_body("bad_change")?;
+    match change_request.kind {
+        Some(kind) => begin(request, kind, change_request)?,
         None => end(request)?,
     }
 
@@ -45,9 +45,13 @@ pub(crate) async fn choose(request: &ApiRequest<'_>) -> ApiResult {
     masternode::show(request)
 }
 
-fn begin(request: &ApiRequest<'_>, kind: ChangeKind, order: ChangeRequest) -> Result<(), ApiError> {
+fn begin(
+    request: &ApiRequest<'_>,
+    kind: ChangeKind,
+    change_request: ChangeRequest,
+) -> Result<(), ApiError> {
     let settings = &request.handle.settings;
-    let (mut situation, mut goal) = prepare(request, kind, order)?;
+    let (mut situation, mut goal) = prepare(request, kind, change_request)?;
     let (owner, reward) = situation.adopt(&goal);
 
     let is_configured = settings.configured.has_registration();
@@ -101,29 +105,28 @@ fn find_open_reward_change(request: &ApiRequest<'_>) -> Result<Option<ChangeGoal
 fn prepare(
     request: &ApiRequest<'_>,
     kind: ChangeKind,
-    mut order: ChangeRequest,
+    mut change_request: ChangeRequest,
 ) -> Result<(Situation, ChangeGoal), ApiError> {
     let holder = find_holder(request)?;
     let engine = request.engine();
     let network = engine.network();
 
-    let typed = order.reward.as_deref().unwrap_or_default();
-    order.reward =
-        parse_reward(typed, network.address_forms(), Coin::of(network)).map_err(|why| {
+    let typed = change_request.reward.as_deref().unwrap_or_default();
+    change_request.reward = parse_reward(typed, network.address_forms(), Coin::of(network))
+        .map_err(|why| {
             ApiError::bad_request("bad_reward", why).with_advice("copy it from your wallet")
         })?;
-    if !order.read_old_node(network) {
+    if !change_request.read_old_node(network) {
         let error =
             ApiError::bad_request("bad_node", "this is no address of a node of this network");
         return Err(error.with_advice("copy it from the list of members"));
     }
 
     let given = request.handle.settings.registration();
-    let named = order.old_node.as_deref();
+    let named = change_request.old_node.as_deref();
     let situation = Situation::gather(engine.node()?, network, &holder, &given, None, named);
-    let goal =
-        situation.make_goal(kind, &order).map_err(|ChangeRefusal { code, message, action }| {
-            ApiError::conflict(code, message, action)
-        })?;
+    let goal = situation.make_goal(kind, &change_request).map_err(
+        |ChangeRefusal { code, message, action }| ApiError::conflict(code, message, action),
+    )?;
     Ok((situation, goal))
 }

@@ -27,12 +27,8 @@ pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {
     let network = engine.network();
     require_coin(&engine)?;
     if !engine.has_ledger() {
-        let obstacle = PayoutRefusal::NoLedger;
-        return Err(ApiError::unprocessable(
-            obstacle.code(),
-            obstacle.message(),
-            obstacle.advice(),
-        ));
+        let refusal = PayoutRefusal::NoLedger;
+        return Err(ApiError::unprocessable(refusal.code(), refusal.message(), refusal.advice()));
     }
     let newest_block_at = match ledger.readable_tip() {
         Some(tip) if ledger.is_current() => tip.mined_at,

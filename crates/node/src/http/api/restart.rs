@@ -25,12 +25,12 @@ const SEALS_OF_RECENT_RESTART: u64 = 24;
 
 /// Drafts a restart, or takes a signed one and passes it to the core.
 pub(crate) async fn draft_or_submit(request: &ApiRequest<'_>) -> ApiResult {
-    let order: RestartRequest = request.parse_json_body("bad_restart")?;
-    if let Some(restart) = &order.restart {
+    let restart_request: RestartRequest = request.parse_json_body("bad_restart")?;
+    if let Some(restart) = &restart_request.restart {
         check_signatures(restart, request.engine().network())?;
     }
-    let document = examine(request, &order).await?;
-    if let Some(restart) = order.restart {
+    let document = examine(request, &restart_request).await?;
+    if let Some(restart) = restart_request.restart {
         submit_input(request, Input::Restart(Box::new(restart.clone()))).await?;
         if !is_followed(&restart, request.engine().network()) {
             let message = "this node does not follow the restart, since a trust list or another \
@@ -43,8 +43,8 @@ pub(crate) async fn draft_or_submit(request: &ApiRequest<'_>) -> ApiResult {
 
 /// Says whether a keeper should sign a restart, and passes it on to nobody.
 pub(crate) async fn check(request: &ApiRequest<'_>) -> ApiResult {
-    let order = request.parse_json_body("bad_restart")?;
-    ok("hypernode.restart/1", examine(request, &order).await?)
+    let restart_request = request.parse_json_body("bad_restart")?;
+    ok("hypernode.restart/1", examine(request, &restart_request).await?)
 }
 
 /// Gives the core an input, and returns when its result is on disk.
@@ -55,11 +55,11 @@ pub(super) async fn submit_input(request: &ApiRequest<'_>, input: Input) -> Resu
     Ok(())
 }
 
-/// Checks the restart of an order, or drafts one if it has none. If it lacks only a block, the node
+/// Checks the restart of a request, or drafts one if it has none. If it lacks only a block, the node
 /// is asked to forge one, so that a later attempt succeeds.
 async fn examine(
     request: &ApiRequest<'_>,
-    order: &RestartRequest,
+    restart_request: &RestartRequest,
 ) -> Result<RestartDocument, ApiError> {
     let mut left_out = Vec::new();
     // The engine is borrowed only inside this block, since a borrow must not cross an `await`.
@@ -70,21 +70,21 @@ async fn examine(
         let network = engine.network();
         require_keys(network)?;
 
-        if let Some(restart) = &order.restart
+        if let Some(restart) = &restart_request.restart
             && is_followed(restart, network)
         {
             return Ok(bare_document(restart.clone(), network));
         }
 
-        let without = find_members(node.sealed_state().members(), &order.without)?;
-        if let Some(restart) = &order.restart {
+        let without = find_members(node.sealed_state().members(), &restart_request.without)?;
+        if let Some(restart) = &restart_request.restart {
             check_left_out(restart, &without, network)?;
         }
         engine.read(|db| {
-            let standstill = Standstill::find(node, &without, order.force, now)?;
-            let examined = standstill.examine(order.restart.as_ref(), db);
+            let standstill = Standstill::find(node, &without, restart_request.force, now)?;
+            let examined = standstill.examine(restart_request.restart.as_ref(), db);
             if let Err(RestartRefusal::LeavesOut { .. }) = examined
-                && let Some(given) = &order.restart
+                && let Some(given) = &restart_request.restart
             {
                 let voters = standstill.left_out_by(given, db);
                 left_out.extend(voters.iter().map(|voter| network.address_of(&voter.public_key)));
@@ -336,8 +336,8 @@ mod tests {
                 signatures: keys[..9].iter().map(|key| (*key, Signature([1; 64]))).collect(),
             };
             let without = others.iter().map(|key| network.address_of(key).to_string()).collect();
-            let order = RestartRequest { restart: Some(restart), force: true, without };
-            let bytes = serde_json::to_vec(&order).unwrap().len();
+            let restart_request = RestartRequest { restart: Some(restart), force: true, without };
+            let bytes = serde_json::to_vec(&restart_request).unwrap().len();
             assert!(bytes <= LONG_BODY_BYTES_MAX, "{bytes} bytes with {kept} voters");
         }
     }

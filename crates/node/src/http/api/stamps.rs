@@ -51,8 +51,8 @@ pub(crate) async fn stamp(request: &ApiRequest<'_>) -> ApiResult {
     let StampRequest { digest } = request.parse_json_body("bad_digest")?;
     let NewRecord { topic, content, number } = stamp_record(digest);
     let key = Some(writing::idempotency_key(content.as_bytes()).into());
-    let order = WriteRequest { topic, content, number, key };
-    let number = writing::submit(request.context(), vec![order], false).await?.first_number();
+    let write = WriteRequest { topic, content, number, key };
+    let number = writing::submit(request.context(), vec![write], false).await?.first_number();
     let document = request.handle.throttle(|| describe_stamp(request, number)).await?;
     ok("hypernode.stamping/1", document)
 }

@@ -112,12 +112,12 @@ pub(crate) async fn write(
         context.engine.borrow_mut().tell(Input::UrgentCalls);
     }
 
-    let mut orders = Vec::with_capacity(list.len());
+    let mut writes = Vec::with_capacity(list.len());
     for (position, NewRecord { topic, content, number }) in (0..).zip(list) {
         let key = key.map(|key| record_key(key, position, expires));
-        orders.push(WriteRequest { topic, content, number, key });
+        writes.push(WriteRequest { topic, content, number, key });
     }
-    submit(context, orders, is_list).await
+    submit(context, writes, is_list).await
 }
 
 /// The idempotency key of the record at `position` in a request. Each record needs a key of its
@@ -146,12 +146,12 @@ pub(crate) fn idempotency_key(key: &[u8]) -> Hash {
 /// Submits records to the core, which writes all or none.
 pub async fn submit(
     context: &ApiContext,
-    orders: Vec<WriteRequest>,
+    writes: Vec<WriteRequest>,
     is_list_request: bool,
 ) -> Result<AcceptedRecords, ApiError> {
-    let keys = orders.iter().map(|order| order.key).collect();
+    let keys = writes.iter().map(|write| write.key).collect();
     wait_for_imminent_start(context).await;
-    match ask_core(context, Request::WriteAll(orders)).await? {
+    match ask_core(context, Request::WriteAll(writes)).await? {
         Answer::WrittenAll(Ok(record_numbers)) => {
             Ok(AcceptedRecords { record_numbers, keys, is_list_request })
         }

@@ -102,9 +102,9 @@ impl JoiningNetwork {
         self.world.vote(voter, self.world.round().unwrap_or_default(), decision, is_for);
     }
 
-    fn send_invitation_order(&mut self, member: usize, order: InvitationRequest) {
+    fn send_invitation_order(&mut self, member: usize, request: InvitationRequest) {
         let round = self.world.round().unwrap_or_default();
-        self.world.send_request(member, round, Request::Invitation(Box::new(order)));
+        self.world.send_request(member, round, Request::Invitation(Box::new(request)));
         self.run_for_ms(3 * SECOND_MS);
     }
 
