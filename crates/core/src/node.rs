@@ -104,7 +104,8 @@ pub use turns::TurnView;
 /// The wall clock is compared with the monotonic one at least this often, to notice when somebody
 /// has set it (§3). Nothing is signed without a comparison in the same event.
 const CLOCK_CHECK_INTERVAL_MS: u64 = 10_000;
-/// The same while the clock is not trusted, since nothing announces the end of that.
+/// How often the clocks are compared while the wall clock is not trusted. No input tells us when it
+/// can be trusted again.
 const UNTRUSTED_CLOCK_CHECK_INTERVAL_MS: u64 = 1_000;
 /// The least time between two greetings of the members while nothing happens.
 const IDLE_GREETING_GAP_MS: u64 = 50_000;
@@ -200,7 +201,7 @@ impl Node {
         // A routine input needs no `settle` if it leaves the fingerprint as it is
         // (`node/routine.rs`).
         let may_skip_settle = is_quiet && self.is_routine(&input);
-        let before = may_skip_settle.then(|| self.routine_fingerprint(now));
+        let fingerprint_before = may_skip_settle.then(|| self.routine_fingerprint(now));
         let is_pong = matches!(&input, Input::Received { message, .. }
             if matches!(**message, PeerMessage::Pong { .. }));
         let is_stopping = matches!(input, Input::Stopping);
@@ -211,11 +212,12 @@ impl Node {
             self.route_client_request(&mut ctx, id, request);
         }
 
-        let is_unchanged = before.is_some_and(|before| before == self.routine_fingerprint(now));
-        let deferred = self.deferred_work_due();
-        if is_unchanged && now.mono < deferred {
-            self.quiet_until = self.quiet_until.min(deferred);
-            self.next_wake = self.next_wake.min(deferred);
+        let is_unchanged =
+            fingerprint_before.is_some_and(|before| before == self.routine_fingerprint(now));
+        let deferred_work_at = self.deferred_work_due();
+        if is_unchanged && now.mono < deferred_work_at {
+            self.quiet_until = self.quiet_until.min(deferred_work_at);
+            self.next_wake = self.next_wake.min(deferred_work_at);
             if is_pong {
                 // We need not wake any more to find that peer silent.
                 self.schedule_wake(now.mono);
@@ -251,7 +253,8 @@ impl Node {
         self.signatures_of_last_event as u64
     }
 
-    /// Lets the node ask for votes among so few voters, as it otherwise does only among many.
+    /// Sets from how many voters on the node asks its peers for votes. By default it does so only in
+    /// large networks.
     pub fn set_voters_for_polling(&mut self, voters: usize) {
         self.signing.set_voters_for_polling(voters);
     }
@@ -444,8 +447,8 @@ impl Node {
     fn begin_round(&mut self, ctx: &mut EventContext) {
         // Before the network starts, the plan of the first round says whom to dial.
         let round = self.replica.voting_round(ctx.now).max(self.replica.network.first_round);
-        let before = self.replica.blocks.enter_round(round);
-        if before == Some(round) {
+        let previous_round = self.replica.blocks.enter_round(round);
+        if previous_round == Some(round) {
             // A block that came late may have named another seal, and with it other jurors.
             if self.connections.is_dial_list_stale(&self.replica, round) {
                 self.connections.update_dial_list(&mut self.replica, round, ctx.now);
@@ -461,7 +464,7 @@ impl Node {
         // If the clock jumps ahead for a moment, we must not drop messages that we have promised to
         // clients to keep. So with a clock that may be ahead, and has skipped a round, nothing
         // expires.
-        let has_skipped = before.is_some_and(|before| before.next() < round);
+        let has_skipped = previous_round.is_some_and(|previous| previous.next() < round);
         if !(has_skipped && self.signing.may_clock_be_ahead()) {
             self.replica.blocks.expire_messages(ctx, round);
         }
@@ -503,7 +506,8 @@ impl Node {
         // Even a visit shows whom each side trusts, so a restart reaches boards that are cut off.
         self.trust.greet(ctx, peer);
         if peer.is_visit {
-            return self.availability.greet_visit(ctx, &self.replica, peer);
+            self.availability.greet_visit(ctx, &self.replica, peer);
+            return;
         }
 
         ctx.out.send(id, PeerMessage::Floor(self.storage.history_floor().height));

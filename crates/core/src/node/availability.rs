@@ -2,8 +2,9 @@
 //! a missing member (`docs/protocol.md` §15), the tests between members (§17), and the record of
 //! outages (§21). It also watches our own progress.
 //!
-//! Why members search for a missing one: frequent heartbeats would cost each of 500 members a
-//! gigabyte a day, and a vote is slower and costs a block.
+//! Members notice that one of them is missing by searching for it. The alternatives cost more:
+//! frequent heartbeats would cost each of 500 members a gigabyte a day, and a vote is slower and
+//! takes a block.
 
 mod observer;
 
@@ -403,12 +404,14 @@ impl Availability {
 
     /// Whether so many voters are known to be missing that the others could not seal.
     pub(super) fn lacks_online_quorum(&self, replica: &Replica) -> bool {
-        // As a rule, so few are in doubt that their weights do not matter.
+        // Usually so few voters are in doubt that the others have a quorum even in the worst case: each
+        // doubtful voter has the greatest weight, and the total is as small as it can be.
         let voters = &replica.sealed_state().voters;
-        let weight_min = voters.len() as u64;
-        let doubtful_max = u64::from(WEIGHT_MAX) * self.presence.doubtful().count() as u64;
-        let has_enough = exceeds_two_thirds(weight_min.saturating_sub(doubtful_max), weight_min);
-        if has_enough && self.presence.cut_off().is_none() {
+        let total_weight_min = voters.len() as u64;
+        let doubtful_weight_max = u64::from(WEIGHT_MAX) * self.presence.doubtful().count() as u64;
+        let online_weight_min = total_weight_min.saturating_sub(doubtful_weight_max);
+        let has_quorum_at_worst = exceeds_two_thirds(online_weight_min, total_weight_min);
+        if has_quorum_at_worst && self.presence.cut_off().is_none() {
             return false;
         }
 
@@ -471,9 +474,12 @@ impl Availability {
         self.outages.update(ctx, changes, &connected, observations, replica.sealed_time(ctx.now));
     }
 
-    /// The logs call a member present whenever nobody has missed it. On a public network nobody may
-    /// have looked. There it counts only up to its last sign of life, and for no longer than the
-    /// chain has heard it. Among friends, nobody misses a member that has never run.
+    /// Removes from a member's history the presence that nothing proves.
+    ///
+    /// The logs of outages call a member present whenever nobody has missed it. But on a public
+    /// network nobody may have looked for it. There a member counts as present only up to its last
+    /// sign of life, and for no longer than the chain has heard from it. In any network, a member
+    /// that has never run counts as never present.
     pub(super) fn discard_unproven_presence(
         &self,
         replica: &Replica,
@@ -493,7 +499,10 @@ impl Availability {
 
         let heard = match position {
             Some(position) if rounds > 0 => state.heard[position],
-            _ => return history.limit_presence(now.wall, 0),
+            _ => {
+                history.limit_presence(now.wall, 0);
+                return;
+            }
         };
 
         let clock = &replica.network.clock;

@@ -395,7 +395,7 @@ impl Blocks {
 
         // Only new blocks are announced, so an older one is just noted as the peer's tip, for sync.
         // If we checked it here, a peer could make us compute the jurors of any round.
-        let is_old = self.round.is_some_and(|now| header.header.round.next() < now);
+        let is_old = self.round.is_some_and(|present| header.header.round.next() < present);
         if needs_ids && !is_old {
             let block = AnnouncedBlock {
                 from,
@@ -407,7 +407,8 @@ impl Blocks {
             };
             if self.is_offer(&block.header) {
                 // A proposer's block waits until the voting names it (`blocks/offered.rs`).
-                return self.offered_blocks.keep(block);
+                self.offered_blocks.keep(block);
+                return;
             }
             self.add_announced_block(ctx, peers, block);
         }
@@ -427,7 +428,8 @@ impl Blocks {
         header.is_further() && self.chain.anchor_of(header.round).state.proposers_forge()
     }
 
-    /// Whether an announced header is that of a proposer's block which nothing names yet.
+    /// Whether an announced header is that of a proposer's block which neither a certificate nor the
+    /// voting asks for yet.
     pub(super) fn is_offer_for_later(&self, header: &SignedHeader) -> bool {
         self.is_offer(header)
             && !self.chain.awaits_seal()
@@ -503,7 +505,7 @@ impl Blocks {
         }
     }
 
-    /// Whether a header may be one that is taken only once its parent is final.
+    /// Whether the chain may be refusing this header only because its parent is not final yet.
     fn may_await_seal(&self, header: &SignedHeader) -> bool {
         header.header.is_further() || self.chain.proposers_forge_in(header.header.round)
     }
@@ -536,7 +538,8 @@ impl Blocks {
 
         let ForgedBlock { block, point, .. } = forged;
         let header = Rc::new(block.header.clone());
-        let verdict = self.chain.add_header(ctx.now, header, false, &ctx.db);
+        let is_wanted = false;
+        let verdict = self.chain.add_header(ctx.now, header, is_wanted, &ctx.db);
         if verdict != HeaderVerdict::Added {
             return false;
         }

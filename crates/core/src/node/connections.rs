@@ -198,8 +198,8 @@ impl Connections {
             list = ipv6::redraw_dial_list(list, others, &seed);
         }
 
-        let count = state.member(&replica.own_address).map(|_| state.members().count());
-        let is_small_network = replica.peers.set_member_count(count);
+        let member_count = state.member(&replica.own_address).map(|_| state.members().count());
+        let is_small_network = replica.peers.set_member_count(member_count);
         let extra_targets = if is_small_network {
             // Every pair of members is connected, so we also dial all that are not on the list.
             let unlisted = state.active().filter(|member| member.address != replica.own_address);
@@ -208,8 +208,8 @@ impl Connections {
             let unlisted = unlisted.filter_map(|member| self.dial_target(state, &member.address));
             unlisted.chain(inactive_members(&self.address_book, replica, state)).collect()
         } else {
-            // Inactive members only fill up a short dial list. With a full one there are enough
-            // active members that one who returns finds somebody at a known address.
+            // Inactive members are dialled only to fill up a short dial list. If the list is complete,
+            // so many members are active that a returning one finds somebody at a known address.
             let room = (state.parameters.dial_count as usize).saturating_sub(list.len());
             inactive_members(&self.address_book, replica, state).take(room).collect()
         };
@@ -225,8 +225,9 @@ impl Connections {
         // peers in between. A large network closes them sooner: substitutes bridge the gap there,
         // and the round's heartbeats, which are sent just now, would be announced to twice as many
         // peers.
-        let most_ms = if replica.peers.is_large_network() { ROTATION_MS_MAX } else { u64::MAX };
-        let rotate_at = now.mono.plus(replica.network.clock.slot_ms.min(most_ms));
+        let overlap_ms_max =
+            if replica.peers.is_large_network() { ROTATION_MS_MAX } else { u64::MAX };
+        let rotate_at = now.mono.plus(replica.network.clock.slot_ms.min(overlap_ms_max));
         replica.peers.set_targets(list, extra_targets, rotate_at);
 
         let member_ips = state.members().flat_map(|member| self.address_book.ips_of(member));
@@ -322,8 +323,8 @@ impl Connections {
 
     /// Does what a node with only IPv6 needs (`connections/ipv6.rs`).
     fn review_ipv6(&mut self, ctx: &mut EventContext, replica: &Replica) {
-        let is_due = !replica.is_masternode() && ctx.now.mono >= self.ask_for_records_at;
-        if is_due {
+        let should_ask = !replica.is_masternode() && ctx.now.mono >= self.ask_for_records_at;
+        if should_ask {
             let has_asked = ipv6::ask_for_records(ctx, &replica.peers);
             if has_asked {
                 let interval_ms = replica.network.clock.round_ms().min(READER_RECORDS_INTERVAL_MS);
@@ -455,8 +456,9 @@ fn rank_substitutes(
     active.chain(inactive).collect()
 }
 
-/// The members that are not active, and of which we know an address. They begin after our own
-/// address: if all nodes began with the same ones, these would have to serve a whole launch.
+/// The members that are not active, and whose hosts we know. The list begins after our own
+/// address. If all nodes began with the same members, those would have to serve every node when a
+/// network is launched.
 fn inactive_members(
     book: &AddressBook,
     replica: &Replica,

@@ -198,7 +198,8 @@ impl Node {
         self.halting_restart().is_some_and(|restart| restart.is_adopted)
     }
 
-    /// A list that is drafted from an outdated one would undo the changes that its node has missed.
+    /// Checks that the connected members know no other trust list than ours. A list that is drafted
+    /// from an outdated one would undo the changes that this node has missed.
     fn check_members_confirm_our_list(
         &self,
         consent: Consent,
@@ -266,15 +267,16 @@ impl Node {
     fn restart_awaited_in_vain(&self, now: Now) -> Option<&Checkpoint> {
         let awaited = self.replica.chain().seals().unadopted_listed_seal()?;
         let restart = self.trust.restarts().get(&awaited.id())?;
-        let still_ms = now.mono.since(self.availability.progress().last_progress_at);
+        let stalled_ms = now.mono.since(self.availability.progress().last_progress_at);
         let is_in_vain = !self.network().restart_keys().is_empty()
-            && still_ms >= self.network().clock.round_ms()
+            && stalled_ms >= self.network().clock.round_ms()
             && self.replica.member_peers().next().is_some();
         is_in_vain.then_some(&restart.checkpoint)
     }
 
-    /// The connected members whose newest seal is not the last that we have adopted. A certificate
-    /// would not do, since we also store those that follow a restart of another chain.
+    /// The connected members whose newest seal is not the last that we have adopted. Comparing with
+    /// our newest certificate would be wrong, since we also store the certificates that follow a
+    /// restart of another chain.
     fn members_on_other_chains(&self) -> impl Iterator<Item = &Peer> {
         let ours = self.replica.chain().seals().adopted().seal();
         self.replica.member_peers().filter(move |peer| peer.tip.is_some_and(|tip| tip.seal != ours))

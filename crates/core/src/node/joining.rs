@@ -87,7 +87,9 @@ impl Joining {
         let recoveries =
             replica.network.checkpoints.iter().filter(|listed| listed.voters.is_some());
         let recoveries: String = recoveries.map(Listed::to_toml).collect();
-        if !definition.is_empty() && (1..=RECOVERIES_BYTES_MAX).contains(&recoveries.len()) {
+        let can_send_recoveries =
+            !recoveries.is_empty() && recoveries.len() <= RECOVERIES_BYTES_MAX;
+        if !definition.is_empty() && can_send_recoveries {
             ctx.out.send(to, PeerMessage::Recoveries(recoveries));
         }
         ctx.out.send(to, PeerMessage::Joined { verdict, definition });
@@ -147,22 +149,23 @@ impl Joining {
         members: &mut Members,
         invitations: &[OpenInvitation],
     ) -> Result<(), Refusal> {
-        let own = replica.key.public();
-        let id = replica.network.id();
-        let mut made = Vec::new();
+        let own_key = replica.key.public();
+        let network_id = replica.network.id();
+        let mut revocations = Vec::new();
         for invitation in invitations.iter().take(REVOCATIONS_PER_MESSAGE_MAX) {
             self.withdraw_admission_vote(ctx, replica, members, &invitation.key)?;
-            let revocation = Revocation::sign(&replica.key, *invitation, &id, &replica.verifier);
-            if self.join_requests.accepts_revocation(&revocation, &own, ctx.now.wall) {
-                self.join_requests.revoke(&mut ctx.db, revocation, own);
-                made.push(revocation);
+            let revocation =
+                Revocation::sign(&replica.key, *invitation, &network_id, &replica.verifier);
+            if self.join_requests.accepts_revocation(&revocation, &own_key, ctx.now.wall) {
+                self.join_requests.revoke(&mut ctx.db, revocation, own_key);
+                revocations.push(revocation);
             }
         }
 
-        forward_revocations(ctx, replica, made, None);
-        let is_done =
+        forward_revocations(ctx, replica, revocations, None);
+        let are_all_revoked =
             invitations.iter().all(|invitation| self.join_requests.is_revoked(&invitation.key));
-        if is_done { Ok(()) } else { Err(Refusal::PoolFull) }
+        if are_all_revoked { Ok(()) } else { Err(Refusal::PoolFull) }
     }
 
     /// Takes back our vote for whoever has asked to join with this invitation.

@@ -25,7 +25,7 @@ pub(super) struct Observer {
     made_from: Option<Facts>,
 }
 
-/// All that observations depend on.
+/// Everything that the observations are computed from.
 #[derive(PartialEq)]
 struct Facts {
     seal: SealRef,
@@ -105,8 +105,8 @@ impl Facts {
     }
 
     fn presence_of(&self, member: &PublicKey) -> Option<PresenceObservation> {
-        let at = self.presence.binary_search_by(|(key, _)| key.cmp(member)).ok()?;
-        Some(self.presence[at].1)
+        let position = self.presence.binary_search_by(|(key, _)| key.cmp(member)).ok()?;
+        Some(self.presence[position].1)
     }
 }
 

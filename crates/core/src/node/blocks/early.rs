@@ -27,8 +27,8 @@ pub(super) struct AnnouncedBlock {
     pub(super) message_ids: Vec<TxId>,
     /// The index of the newest seal that we had adopted when we last looked at the block.
     pub(super) seal_index_at_last_check: SealIndex,
-    /// Whether the block waits for the seal of its parent, as a further block does, and one on a
-    /// proposer's block.
+    /// Whether the block waits for the seal of its parent. A further block has to, and so does a
+    /// block whose parent is a proposer's block.
     pub(super) awaits_parent_seal: bool,
 }
 
@@ -83,14 +83,14 @@ impl EarlyBlocks {
         Some(now.mono.plus(wait_ms.max(1)))
     }
 
-    /// Whether a block waits for the seal of its parent, which has come.
+    /// Whether a block has waited for the seal of its parent, and can be checked now.
     pub(super) fn has_child_of_final_block(&self, now: Now, chain: &Chain) -> bool {
-        let parent = Some(chain.seals().adopted().point());
+        let final_block = Some(chain.seals().adopted().point());
         let round_seal = chain.sealed().checkpoint.index;
         self.blocks.iter().any(|block| {
             let header = &block.header.header;
             let is_ready = header.seal.index <= round_seal && self.has_slot_begun(block, now);
-            block.awaits_parent_seal && previous_of(header) == parent && is_ready
+            block.awaits_parent_seal && previous_of(header) == final_block && is_ready
         })
     }
 
@@ -106,10 +106,11 @@ impl EarlyBlocks {
         self.blocks.retain(|block| block.header.header.round.next() >= round);
         let (ready, waiting) = std::mem::take(&mut self.blocks).into_iter().partition(|block| {
             let header = &block.header.header;
-            let seen = block.seal_index_at_last_check;
+            let checked_index = block.seal_index_at_last_check;
             let lacks_parent =
                 block.awaits_parent_seal && header.height > chain.seals().adopted().height.next();
-            let may_have_seal = header.seal.index <= seen || chain.sealed().checkpoint.index > seen;
+            let may_have_seal = header.seal.index <= checked_index
+                || chain.sealed().checkpoint.index > checked_index;
             !lacks_parent && self.has_slot_begun(block, now) && may_have_seal
         });
         self.blocks = waiting;

@@ -26,7 +26,7 @@ use crate::types::tx::{Body, Tx, TxKey};
 const STORED_CLIENT_MESSAGES_MAX: usize = 4_096;
 
 impl Blocks {
-    /// Requests those of the messages that a member has announced which we lack.
+    /// Requests the messages that a member has announced, if we lack them.
     pub(in crate::node) fn on_messages_announced(
         &mut self,
         ctx: &mut EventContext,
@@ -39,8 +39,8 @@ impl Blocks {
         }
     }
 
-    /// Requests those of the messages that a member has announced by number which we lack. The frame
-    /// costs as much as the frames that their ids would have filled.
+    /// Requests the messages that a member has announced by number, if we lack them. The member is
+    /// charged for as many frames as it would have needed to announce them by id.
     pub(in crate::node) fn on_numbers_announced(
         &mut self,
         ctx: &mut EventContext,
@@ -59,15 +59,16 @@ impl Blocks {
         }
     }
 
-    /// Tells a member of the messages that wait for a block, if we are one too. A stranger could draw
-    /// half a megabyte with each new connection.
+    /// Tells a member of the messages that wait for a block, if we are a member too. Strangers are not
+    /// told, because they could make us send half a megabyte with each new connection.
     pub(super) fn announce_mempool(&self, ctx: &mut EventContext, peers: &Peers, to: &Peer) {
         if to.masternode && self.is_masternode(peers) {
             self.relay.announce_mempool(ctx, to, &self.mempool, peers);
         }
     }
 
-    /// The ids of those messages with these numbers that the mempool has.
+    /// Translates the numbers of messages into their ids. Messages that the mempool lacks are left
+    /// out.
     pub(in crate::node) fn ids_of(&self, series: &Series, positions: &Positions) -> Vec<TxId> {
         self.relay.ids_of(series, positions, &self.mempool)
     }
@@ -91,7 +92,8 @@ impl Blocks {
             peers.ban(ctx, from, ByeReason::Protocol);
             return;
         }
-        peers.answered(from, true, bytes);
+        let was_asked = true;
+        peers.answered(from, was_asked, bytes);
         self.accept_from_peer(ctx, peers, from, &ids, list);
     }
 
@@ -111,7 +113,8 @@ impl Blocks {
         let ids: Vec<TxId> = list.iter().map(Tx::id).collect();
         let were_new = ids.iter().all(|id| !self.mempool.contains(id));
         self.accept_from_peer(ctx, peers, from, &ids, list);
-        peers.answered(from, were_new && ids.iter().all(|id| self.mempool.contains(id)), bytes);
+        let are_new_and_valid = were_new && ids.iter().all(|id| self.mempool.contains(id));
+        peers.answered(from, are_new_and_valid, bytes);
     }
 
     /// Sends our new records to the voters unasked, which saves two hops. A member that is no
@@ -173,9 +176,10 @@ impl Blocks {
 
         let rules = self.chain.rules();
         let state = self.chain.state();
-        let new =
+        let new_messages =
             ids.iter().zip(list).filter(|(id, _)| !self.mempool.contains(id)).map(|(_, tx)| tx);
-        let batch = new.take(ctx.budget.left_for(SignatureConsumer::Messages)).take_while(|tx| {
+        let checks_left = ctx.budget.left_for(SignatureConsumer::Messages);
+        let batch = new_messages.take(checks_left).take_while(|tx| {
             tx.signature_count() == 1
                 && self.mempool.check_admission(tx, ctx.now.wall, state, &rules).is_ok()
         });
@@ -229,7 +233,7 @@ impl Blocks {
         }
     }
 
-    /// Sends a peer those of the messages with these ids that the mempool has.
+    /// Sends a peer the messages with these ids, as far as the mempool has them.
     pub(in crate::node) fn serve_messages(
         &mut self,
         ctx: &mut EventContext,

@@ -18,7 +18,8 @@ const BLOCKS_PER_PEER_MAX: usize = 2;
 pub(super) struct OfferedBlocks(VecDeque<AnnouncedBlock>);
 
 impl OfferedBlocks {
-    /// Keeps a block. If there is no room, the oldest of its peer or of all is dropped.
+    /// Keeps a block. If its peer has reached its limit, that peer's oldest block is dropped.
+    /// Otherwise, if the queue is full, the oldest block of all is dropped.
     pub(super) fn keep(&mut self, block: AnnouncedBlock) {
         let count_from_peer = self.0.iter().filter(|kept| kept.from == block.from).count();
         if count_from_peer == BLOCKS_PER_PEER_MAX

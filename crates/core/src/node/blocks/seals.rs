@@ -287,7 +287,8 @@ impl Blocks {
         let has_its_seals = is_stored
             || (restart.index == adopted_index && self.chain.certified_index() > adopted_index);
         if has_its_seals {
-            self.chain.discard(false);
+            let is_proven_false = false;
+            self.chain.discard(is_proven_false);
             self.drop_discarded_seals(ctx, peers);
         }
         if restart.index > adopted_index {
@@ -301,7 +302,8 @@ impl Blocks {
         has_its_seals || ends_halt
     }
 
-    /// A halt keeps only its first reason, so this also looks for two certificates that came later.
+    /// Whether the node has halted because of this restart, and for no other reason. A halt records
+    /// only its first reason, so this also looks for conflicting certificates that came later.
     fn is_halted_only_over(&self, restart: &Checkpoint) -> bool {
         let Some(halt) = self.halt.record() else { return false };
         let mut held =
@@ -316,13 +318,13 @@ impl Blocks {
             HaltReason::Listed { listed, .. } => listed == adopted,
             HaltReason::Certificates { .. } => false,
         };
-        let is_over_it = is_named || (is_breach && restart.index >= adopted.index);
+        let is_caused_by_restart = is_named || (is_breach && restart.index >= adopted.index);
 
         let conflicts = self.conflicts.list();
         let has_later_conflict = conflicts
             .iter()
             .any(|conflict| conflict.ruling == Ruling::Halts && conflict.at >= halt.at);
-        is_over_it && !has_later_conflict
+        is_caused_by_restart && !has_later_conflict
     }
 
     /// Forgets the seals that the chain has discarded (`chain/finality.rs`).

@@ -97,15 +97,21 @@ impl OwnMembership {
 
     pub(super) fn standing(&self, chain: &Chain, certificates: &Certificates) -> Standing {
         let state = &chain.sealed().state;
-        let is_out = certificates.last().index > chain.sealed().seal.index
+        let was_dropped_since = certificates.last().index > chain.sealed().seal.index
             && self.is_missing_from_registry
             && certificates.electorate().position(&self.key).is_none();
-        match (state.registered(&self.address), state.member(&self.address)) {
-            (_, Some(_)) if is_out => Standing::Former,
-            (Some(_), _) => Standing::Member,
-            (None, Some(_)) => Standing::StillNeeded,
-            (None, None) if self.was_member => Standing::Former,
-            (None, None) => Standing::Observer,
+        let is_registered = state.registered(&self.address).is_some();
+        let is_member = state.member(&self.address).is_some();
+        if is_member && was_dropped_since {
+            Standing::Former
+        } else if is_registered {
+            Standing::Member
+        } else if is_member {
+            Standing::StillNeeded
+        } else if self.was_member {
+            Standing::Former
+        } else {
+            Standing::Observer
         }
     }
 }

@@ -37,7 +37,7 @@ impl Blocks {
         }
 
         let round = best.at.map_or(Round(0), |(round, _)| round);
-        let is_recent = self.round.is_some_and(|now| round.next() >= now);
+        let is_recent = self.round.is_some_and(|present| round.next() >= present);
         // After a standstill our tip is old, too, but then peers need each new seal at once.
         let is_catching_up = !is_recent && (self.sync.is_running() || self.chain.awaits_seal());
         if is_catching_up && ctx.now.mono.since(self.tip_announced_at) < TIP_ANNOUNCE_INTERVAL_MS {
@@ -102,9 +102,9 @@ impl Blocks {
         &self,
         ctx: &mut EventContext,
         to: PeerId,
-        of: &[Point],
+        requested: &[Point],
     ) {
-        if of == [self.chain.tip().point] {
+        if requested == [self.chain.tip().point] {
             self.relay.serve_announcement(ctx, to, &self.chain.tip().point.hash);
         }
     }
@@ -134,21 +134,22 @@ impl Blocks {
         point: Point,
     ) {
         let fields = &header.header;
-        let known = self.chain.entry(&point.hash).map(|entry| entry.weight);
-        let better = self.chain.tip().weight + 1;
+        let known_weight = self.chain.entry(&point.hash).map(|entry| entry.weight);
+        let weight_above_ours = self.chain.tip().weight + 1;
         let Some(peer) = peers.get(from) else { return };
 
         // We cannot weigh a chain that we do not know. But the peer prefers it to the one that it
         // showed before.
-        let claimed = peer.tip.map_or(0, |tip| tip.weight).max(better);
-        let shown = peer.tip.map(|tip| tip.seal).filter(|seal| seal.index >= fields.seal.index);
+        let assumed_weight = peer.tip.map_or(0, |tip| tip.weight).max(weight_above_ours);
+        let shown_seal =
+            peer.tip.map(|tip| tip.seal).filter(|seal| seal.index >= fields.seal.index);
 
         let tip = Tip {
             point,
             round: fields.round,
             slot: fields.slot,
-            weight: known.unwrap_or(claimed),
-            seal: shown.unwrap_or(fields.seal),
+            weight: known_weight.unwrap_or(assumed_weight),
+            seal: shown_seal.unwrap_or(fields.seal),
             forger: peer.tip.and_then(|tip| tip.forger),
         };
         peers.set_tip(from, tip);

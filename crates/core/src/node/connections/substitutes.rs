@@ -4,11 +4,13 @@
 //! then goes on down the ranking from which the list was drawn, which nobody can steer, until enough
 //! members answer. These *substitutes* count like the list for forging and health.
 //!
-//! Those who counted in one round are the substitutes of the next, and the oldest goes whenever a
-//! drawn member answers. So a node seldom searches, and the lottery still renews its peers.
+//! The members that answered in one round are the substitutes of the next round. Whenever a member
+//! of the new dial list answers, the oldest substitute is dropped. So a node seldom searches, and
+//! the lottery still renews its peers.
 //!
-//! At a launch only the founders are active, so the readers become everybody's substitutes. They
-//! have enough to do. So a node that keeps one tries some candidates in each round to replace it.
+//! At a launch only the founders are active, so the readers become everybody's substitutes. The
+//! readers are busy enough without that. So a node with a reader among its substitutes tries some
+//! candidates in each round to replace it. This is called *relief*.
 
 #[cfg(test)]
 mod tests;
@@ -20,15 +22,17 @@ use crate::types::key::PublicKey;
 
 /// How many members should answer, unless forging needs more.
 const WANTED: usize = 4;
-/// After a full member has turned us out, we are content with this many for the rest of the round.
-/// Otherwise boards would evict each other without end where open ports are scarce.
+/// How many members must answer for the rest of the round after a member has closed our connection
+/// for lack of room. If we kept looking for `WANTED`, boards would evict each other without end
+/// where open ports are scarce.
 const WANTED_WHEN_CROWDED: usize = 2;
 /// How long the drawn members have to answer before a search begins.
 const SEARCH_DELAY_MS: u64 = 2_000;
 /// The time between two candidates. It grows fourfold each time that all have been tried.
 const CANDIDATE_GAP_MIN_MS: u64 = 250;
 const CANDIDATE_GAP_MAX_MS: u64 = 60_000;
-/// By then the gap has long reached its limit, and more would overflow.
+/// How often the gap between candidates grows at most. By then it has long reached
+/// `CANDIDATE_GAP_MAX_MS`, and further growth would overflow.
 const GAP_GROWTHS_MAX: u32 = 8;
 /// The most candidates that are dialled at once.
 const TRIALS_MAX: usize = 8;
@@ -69,7 +73,8 @@ struct Search {
 }
 
 impl Substitutes {
-    /// Keeps those who have counted so far. Call it before the peers get a new dial list.
+    /// Keeps the connected members of the old dial list as substitutes. Call it before the peers get a
+    /// new dial list.
     pub(super) fn begin_round(&mut self, peers: &Peers) {
         let drawn = peers.ready().filter(|peer| peer.on_dial_list);
         self.kept.extend(drawn.filter_map(|peer| peer.key));
@@ -115,7 +120,8 @@ impl Substitutes {
         let connected = drawn + self.keep_newest(peers, wanted.saturating_sub(drawn));
         let enough = if self.is_crowded { WANTED_WHEN_CROWDED.max(needed) } else { wanted };
         if connected < enough.min(wanted) {
-            return self.search(now, peers, rank);
+            self.search(now, peers, rank);
+            return;
         }
 
         self.is_exhausted = false;
