@@ -58,7 +58,7 @@ impl Node {
         all
     }
 
-    /// The same facts about this node. A name that leads elsewhere does not count.
+    /// Where this node itself is. A DNS name that leads to another machine does not count.
     pub fn own_addresses(&self) -> MemberAddresses {
         let is_name_wrong = self.connections.reachability().host_name_mismatch().is_some();
         MemberAddresses {

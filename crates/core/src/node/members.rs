@@ -236,8 +236,9 @@ impl Members {
         }
 
         self.check_rule_switch_readiness(replica, ctx.now, round);
-        let whole = self.ballot.full_ballot(&sealed, round, &replica.network);
-        if let Some(decisions) = self.ballot.ballot_to_send(ctx, &sealed.state, round, whole) {
+        let full_ballot = self.ballot.full_ballot(&sealed, round, &replica.network);
+        if let Some(decisions) = self.ballot.ballot_to_send(ctx, &sealed.state, round, full_ballot)
+        {
             // Publishing fails if the chain or the mempool has another ballot of ours for this
             // round. This ballot is then sent in the next round.
             let _ = replica.publish(ctx, round, Body::Ballot(decisions));

@@ -22,7 +22,8 @@ use crate::types::message::{ByeReason, PeerMessage};
 /// At this price, the strangers that have dialled in get 150 signatures checked per second.
 const SIGNATURE_COST: u64 = 2 * COST_UNIT;
 const ROW_COST: u64 = COST_UNIT / 16;
-/// What a request to join or about a cold key costs on top. It searches the members, and may write.
+/// The extra cost of a request to join, or of one about a cold key. Answering it searches the
+/// members, and may write to the database.
 const MEMBERSHIP_REQUEST_COST: u64 = 12 * COST_UNIT;
 
 /// Measures what an event sends and verifies from some point on.
@@ -139,7 +140,8 @@ impl Node {
     ) {
         let Some(peer) = self.replica.peers.get(from) else { return };
         if peer.masternode {
-            return self.route_message(ctx, from, message, bytes);
+            self.route_message(ctx, from, message, bytes);
+            return;
         }
 
         let meter = Meter::start(ctx);

@@ -10,7 +10,8 @@ use crate::types::checkpoint::Registered;
 use crate::types::clock::Now;
 use crate::types::key::PublicKey;
 
-/// A node together with its verdicts. Whatever shows outages or presence asks this.
+/// A node together with its verdicts about lines and power. All code that shows outages or presence
+/// gets them from here.
 pub struct OutageView<'a> {
     node: &'a Node,
     line: &'a HomeLine,
@@ -85,6 +86,8 @@ impl<'a> OutageView<'a> {
         self.node.replica.display_name(key)
     }
 
+    /// The key under which the verdicts list a member. `None` if they do not list it, and `Some(None)`
+    /// for this node.
     fn key_of(&self, member: &Address) -> Option<Option<&'a PublicKey>> {
         self.keys.iter().find(|(address, _)| address == member).map(|(_, key)| *key)
     }

@@ -371,14 +371,14 @@ impl Node {
         let review = self.availability.outages().review(now);
         let state = self.replica.sealed_state();
         members.map(move |member| {
-            let joined =
+            let figures_since =
                 state.figures.of(&member.address).map_or(state.round, |figures| figures.since);
             // A new board has new figures, but its member's outages go on.
             let cold = self.members.cold_key_of(&member.address);
-            let seated = cold.and_then(|cold| self.members.seats().first_round(&cold.key));
-            let joined = seated.map_or(joined, |round| round.min(joined));
-            let joined = self.replica.network.clock.start_of(joined, Slot(0));
-            let mut history = review.history(&member.address, joined);
+            let seated_since = cold.and_then(|cold| self.members.seats().first_round(&cold.key));
+            let joined_in = seated_since.map_or(figures_since, |round| round.min(figures_since));
+            let joined_at = self.replica.network.clock.start_of(joined_in, Slot(0));
+            let mut history = review.history(&member.address, joined_at);
             self.availability.discard_unproven_presence(&self.replica, member, now, &mut history);
             (member, history)
         })
@@ -435,8 +435,8 @@ impl Node {
         self.joining.join_requests().list()
     }
 
-    /// Whose requests to join our operator has declined, or so many voters that the rest cannot
-    /// admit them.
+    /// The applicants whose requests to join were declined, either by our operator or by so many
+    /// voters that the rest cannot admit them.
     pub fn declined_applicants(&self, now: Now) -> Vec<PublicKey> {
         self.joining.declined_applicants(|key| self.admissions(&[key], now)[0].stage)
     }

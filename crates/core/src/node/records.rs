@@ -225,9 +225,9 @@ impl Records {
             return Err(WriteRefusal::Share);
         }
 
-        let last = self.last_own_record_number(replica);
+        let last_in_chain = self.last_own_record_number(replica);
         ctx.at_time(replica.time_for_records(ctx.now), |ctx| {
-            self.own_records.submit_all(ctx, writes, last, share, rules)
+            self.own_records.submit_all(ctx, writes, last_in_chain, share, rules)
         })
     }
 
@@ -247,8 +247,8 @@ impl Records {
         let marked =
             self.own_records.possible_duplicates_of(write).into_iter().find_map(|number| {
                 let tx = own_records::find_in_chain(ctx, &replica.key.public(), number)?;
-                let again = sign_record(replica, tx.round, tx.body, Some(key));
-                (again.signature == tx.signature).then_some(again.body)
+                let signed_again = sign_record(replica, tx.round, tx.body, Some(key));
+                (signed_again.signature == tx.signature).then_some(signed_again.body)
             });
         let Some(Body::Record(record)) = marked else { return };
         if !self.is_recovering() || self.is_number_final(replica, &ctx.db, record.number) {
@@ -274,7 +274,7 @@ impl Records {
         }
 
         let Some((round, _)) = replica.network.clock.at(ctx.now.wall) else { return };
-        let last = self.last_own_record_number(replica);
+        let last_in_chain = self.last_own_record_number(replica);
         if !self.has_records_to_send(replica, signing, ctx.now) {
             return;
         }
@@ -282,7 +282,7 @@ impl Records {
         let sender = replica.key.public();
         let mut signed = Vec::new();
         let mut is_out_of_signatures = false;
-        for number in self.own_records.numbers_after(last) {
+        for number in self.own_records.numbers_after(last_in_chain) {
             let key = TxKey::Record { sender, number };
             // Peers refuse an early record, and all our later ones would wait behind it.
             replica.blocks.forget_early_message(&key, round);
@@ -307,7 +307,7 @@ impl Records {
         replica.blocks.push_records(ctx, &replica.peers, signed);
         // The next event brings a new budget for signatures, and must go on with the rest.
         if !is_out_of_signatures {
-            self.own_records.sent(round, last);
+            self.own_records.sent(round, last_in_chain);
         }
     }
 
@@ -365,8 +365,8 @@ impl Records {
         }
     }
 
-    /// Registers our records in a block. One from before the start may be another write that has
-    /// the number and the text of a waiting one. Only its signature tells.
+    /// Registers our records in a block. A record from before our start may belong to another write
+    /// than the waiting one with the same number and text. Only the signature tells them apart.
     fn scan_block(
         &mut self,
         ctx: &mut EventContext,
@@ -389,7 +389,8 @@ impl Records {
             // A stored record may have been signed without a mark.
             let mark = self.own_records.idempotency_key(number);
             if !is_signed_with_mark(replica, tx, mark) && !is_signed_with_mark(replica, tx, None) {
-                self.own_records.set_displaced(ctx, number, true);
+                let is_displaced = true;
+                self.own_records.set_displaced(ctx, number, is_displaced);
             }
         }
     }
@@ -415,14 +416,14 @@ impl Records {
         ctx: &mut EventContext,
         replica: &Replica,
         storage: &Storage,
-        sealed: u64,
+        last_sealed: u64,
     ) {
         let own = replica.key.public();
-        let last = storage.backfill().last_record_before_gap(&own).unwrap_or(sealed);
+        let last_to_forget = storage.backfill().last_record_before_gap(&own).unwrap_or(last_sealed);
         let round = replica.chain().seals().adopted().round;
         let sealed_at = replica.network.clock.start_of(round.next(), Slot(0));
-        let in_chain = self.last_own_record_number(replica);
-        self.own_records.forget_sealed(ctx, Some(&own), last, in_chain, sealed_at);
+        let last_in_chain = self.last_own_record_number(replica);
+        self.own_records.forget_sealed(ctx, Some(&own), last_to_forget, last_in_chain, sealed_at);
     }
 
     /// The number of our last record in the chain.
@@ -435,12 +436,13 @@ impl Records {
     fn has_all_own_records(&self, replica: &Replica, signing: &Signing, now: Now) -> bool {
         let now = replica.time_for_records(now);
         let present = replica.network.clock.at(now.wall).map_or(Round(0), |(round, _)| round);
-        let start = Round(replica.network.first_round.0.saturating_sub(1));
-        let last = replica.chain().tip().at.map_or(start, |(round, _)| round);
+        let before_first_round = Round(replica.network.first_round.0.saturating_sub(1));
+        let tip_round = replica.chain().tip().at.map_or(before_first_round, |(round, _)| round);
         let beats = replica.chain().beats(present);
         // A beat has no block if the network is split during it, or if its jurors are off. Then no
         // member has a recent one.
-        let is_recent = present.0 < beats.from(last.next()).0.saturating_add(ROUNDS_BEHIND_MAX)
+        let is_recent = present.0
+            < beats.from(tip_round.next()).0.saturating_add(ROUNDS_BEHIND_MAX)
             || (self.has_caught_up && most_peers_share_tip(replica));
 
         // Our last vote shows a seal that the database lacks, however recent its last block is.

@@ -9,8 +9,8 @@
 //!
 //! The restart's block can also be a prepared one beside the best chain.
 //!
-//! Why not a row in the PoW ledger that yields to certificates: one late certificate, or one
-//! orphaned row, would split honest nodes.
+//! A restart could instead be a row in the PoW ledger that yields to certificates. But then one late
+//! certificate, or one orphaned row, would split honest nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -321,15 +321,15 @@ impl<'a> Standstill<'a> {
         }
     }
 
-    /// Whether a member runs and signs. A voter shows the latter by not being mute, and another
-    /// member by its heartbeat.
+    /// Whether a member runs and signs. A voter shows that it signs by not being mute. Any other
+    /// member shows it by its heartbeat.
     fn would_vote(&self, key: &PublicKey) -> bool {
         let node = self.node;
         if self.left_out.contains(&node.network().address_of(key)) {
             return false;
         }
 
-        // Its earlier votes do not show that a member has gone on to another chain since.
+        // A member with a newer seal than ours has gone on to another chain, whatever it voted before.
         let peer = node.replica.peers.with_key(key);
         let ours = node.replica.chain().certified_index();
         if let Some(peer) = peer

@@ -1,4 +1,4 @@
-//! Spares the node `settle` after a routine frame, as most frames in a large network are.
+//! Lets the node skip `settle` after a routine frame. In a large network most frames are routine.
 //!
 //! Such a frame is answered or passed on by its handler. It can leave work for another part in only
 //! two ways, and both are cheap to check: it changes the fingerprint, or it sets a time for later.
@@ -47,7 +47,8 @@ impl Node {
         self.replica.blocks.relay_due().map_or(voting, |relay| relay.min(voting))
     }
 
-    /// Everything else that a routine input can change and that `settle` would have to react to.
+    /// A value that changes if a routine input has left work for `settle`, apart from the work that
+    /// `deferred_work_due` reports.
     pub(super) fn routine_fingerprint(&self, now: Now) -> impl PartialEq + use<> {
         (
             self.replica.peers.change_marker(now),

@@ -87,9 +87,13 @@ impl Node {
     ) {
         let Node { replica, storage, signing, availability, records, members, .. } = self;
         let answer = match request {
-            Request::Fresh => return records.begin_fresh_read(ctx, id),
+            Request::Fresh => {
+                records.begin_fresh_read(ctx, id);
+                return;
+            }
             Request::SnapshotPart { part, source } => {
-                return records.fetch_snapshot_part(ctx, replica, id, *part, source);
+                records.fetch_snapshot_part(ctx, replica, id, *part, source);
+                return;
             }
             Request::Submit(tx) => {
                 Answer::Submitted(replica.blocks.submit(ctx, &replica.peers, *tx))
@@ -97,12 +101,12 @@ impl Node {
             Request::Vote { decision, is_for } => {
                 Answer::Acknowledged(members.vote_on(ctx, replica, decision, is_for))
             }
-            Request::Write(order) => {
-                let written = records.write(ctx, replica, storage, signing, vec![*order]);
+            Request::Write(write) => {
+                let written = records.write(ctx, replica, storage, signing, vec![*write]);
                 Answer::Written(written.map(|numbers| numbers[0]))
             }
-            Request::WriteAll(orders) => {
-                Answer::WrittenAll(records.write(ctx, replica, storage, signing, orders))
+            Request::WriteAll(writes) => {
+                Answer::WrittenAll(records.write(ctx, replica, storage, signing, writes))
             }
             Request::Heartbeat => {
                 signing.request_heartbeat();
@@ -117,9 +121,9 @@ impl Node {
                 availability.delegate_alerts(ctx, replica, &call);
                 Answer::Watched(Vec::new())
             }
-            Request::Invitation(order) => {
-                Answer::Acknowledged(self.joining.handle_invitation(ctx, replica, members, *order))
-            }
+            Request::Invitation(request) => Answer::Acknowledged(
+                self.joining.handle_invitation(ctx, replica, members, *request),
+            ),
             Request::Upgrade { is_for } => {
                 Answer::Acknowledged(members.vote_on_upgrade(ctx, replica, is_for))
             }
@@ -143,7 +147,9 @@ impl Node {
             self;
         match message {
             PeerMessage::Hello(hello) => {
-                if replica.peers.hello(ctx, from, hello, &replica.blocks.chain().sealed().state) {
+                let state = &replica.blocks.chain().sealed().state;
+                let is_accepted = replica.peers.hello(ctx, from, hello, state);
+                if is_accepted {
                     self.greet(ctx, from);
                 }
             }
@@ -294,7 +300,8 @@ impl Node {
             && !self.work.has_tx_requests(from)
             && self.members.may_read(&self.replica, from);
         if !skips_queue {
-            return self.queue_request(from, request);
+            self.queue_request(from, request);
+            return;
         }
 
         if let PeerMessage::Want(ids) = request {
@@ -311,7 +318,8 @@ impl Node {
         if let Some(refusal) = access_denied_answer(request)
             && !self.members.may_read(replica, to)
         {
-            return ctx.out.send(to, refusal);
+            ctx.out.send(to, refusal);
+            return;
         }
 
         match request {

@@ -335,11 +335,11 @@ impl Signing {
 
         // An idle network forges only in its beats. A heartbeat in another round wakes it, so we
         // send one there only for a reason.
-        let wakes = self.wake_heartbeats.is_heartbeat_wanted
+        let may_wake_network = self.wake_heartbeats.is_heartbeat_wanted
             || self.wake_heartbeats.expects_newcomers(round)
             || self.wake_heartbeats.has_not_voted_since_start(self.sign_state.vote)
             || replica.sealed_state().active_at(&replica.own_address).is_none();
-        if !wakes && !replica.chain().beats(round).has(round) {
+        if !may_wake_network && !replica.chain().beats(round).has(round) {
             return None;
         }
 
@@ -507,7 +507,7 @@ impl Signing {
             let revision = replica.chain().revision();
             self.handle_outcomes(ctx, replica, outcomes);
             replica.blocks.take_offered_block(ctx, &mut replica.peers);
-            // This ends, since a view has only one block of ours, and an offer is taken only once.
+            // The loop ends, since a view has only one block of ours, and an offer is taken only once.
             if replica.chain().revision() == revision {
                 return;
             }
@@ -525,7 +525,8 @@ impl Signing {
         let mempool = replica.blocks.mempool();
         let round = replica.voting_round(ctx.now);
         let waiting_writers = mempool.waiting_writers();
-        // The sign state would refuse each vote, and that reads as if another node had our key.
+        // If we have voted ahead, the sign state would refuse each vote. To the operator that would
+        // look as if another node had our key.
         let has_voted_ahead = self.seals_until_vote(replica).is_some();
 
         let inputs = VoterInputs {
@@ -657,8 +658,8 @@ impl Signing {
         };
 
         // The listening must include a beat, since a second node with our key signs nothing between
-        // beats. Every round counts as one if a restored node hears all members. The same holds
-        // before the first seal: no founder is idle then, and if all of them start late, they would
+        // beats. Every round counts as a beat if a restored node hears all members, and also before
+        // the first seal: no founder is idle then, and if all of them start late, they would
         // otherwise all wait for the next beat.
         let is_unsealed = replica.chain().sealed().seal.index == SealIndex::GENESIS;
         let beats = if hears_all || is_unsealed {

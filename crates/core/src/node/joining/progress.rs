@@ -1,5 +1,5 @@
-//! Tells newcomers where their admission stands, and as a newcomer finds that out
-//! (`docs/protocol/05-registry.md`).
+//! Reports on the progress of admissions. A member tells newcomers how far their admission has come,
+//! and a newcomer asks its peers about its own (`docs/protocol/05-registry.md`).
 //!
 //! A node that is no member asks each peer once. A member reports only on the key that the peer has
 //! proven in its hello, and again whenever the report changes. The newcomer may have no blocks, so
@@ -143,8 +143,8 @@ impl Joining {
         }
     }
 
-    /// Whose requests need no answer from our operator any more: it has declined them, or too many
-    /// voters have.
+    /// The applicants whose requests need no answer from our operator any more, because the operator
+    /// or too many voters have declined them.
     pub(in crate::node) fn declined_applicants(
         &self,
         stage_of: impl Fn(PublicKey) -> JoinStage,
@@ -264,10 +264,14 @@ impl Joining {
         now: Now,
     ) -> Vec<JoinReport> {
         let round = replica.voting_round(now).max(replica.network.first_round);
-        let next = next_round_to_seal(replica, round);
-        let coming = self.pending_ballots(replica, signing, members, round, now);
-        let forecast =
-            AdmissionForecast::new(&replica.network, replica.sealed_state(), next, &coming);
+        let round_to_seal = next_round_to_seal(replica, round);
+        let ballots = self.pending_ballots(replica, signing, members, round, now);
+        let forecast = AdmissionForecast::new(
+            &replica.network,
+            replica.sealed_state(),
+            round_to_seal,
+            &ballots,
+        );
 
         let can_seal = !availability.lacks_online_quorum(replica);
         let own = replica.key.public();
@@ -349,9 +353,11 @@ fn is_newcomer(replica: &Replica) -> bool {
 /// the voters have agreed on that.
 fn next_round_to_seal(replica: &Replica, round: Round) -> Round {
     let sealed = &replica.chain().sealed().checkpoint;
+    if sealed.closes(round) {
+        return round.next();
+    }
     match replica.chain().tip().at {
-        _ if sealed.closes(round) => round.next(),
-        Some((last, _)) if last.next() == round && !sealed.closes(last) => last,
+        Some((tip_round, _)) if tip_round.next() == round && !sealed.closes(tip_round) => tip_round,
         _ => round,
     }
 }
@@ -359,11 +365,11 @@ fn next_round_to_seal(replica: &Replica, round: Round) -> Round {
 /// Whether a block of this round can still take a message that waits now.
 fn has_block_left_in_round(replica: &Replica, round: Round, now: Now) -> bool {
     let clock = &replica.network.clock;
-    let last = Slot(clock.slots.saturating_sub(1));
-    let is_forged = replica.chain().tip().at >= Some((round, last));
+    let last_slot = Slot(clock.slots.saturating_sub(1));
+    let is_forged = replica.chain().tip().at >= Some((round, last_slot));
     if is_forged {
         return false;
     }
     let forging_ms = clock.slot_ms * FORGE_UNTIL_SLOT_PERCENT / 100;
-    now.wall < clock.start_of(round, last).plus(forging_ms)
+    now.wall < clock.start_of(round, last_slot).plus(forging_ms)
 }

@@ -1,9 +1,10 @@
-//! Reads the orders of cold keys from sealed records, and writes those that a new board brings
-//! (`membership/cold_keys.rs`).
+//! Reads the orders of cold keys from sealed records, and writes the orders that new boards bring
+//! (`membership/cold_keys.rs`). An *order* is a `KeyReplacement`: with it, a member's cold key gives
+//! the member's seat to the key of a new board.
 //!
-//! A new board asks any member for the last number, and has that member write the order. So an
-//! order reaches those who were away, and all agree on which is the newest. A member that lies can
-//! only delay it.
+//! A new board asks any member for the number of the last order, and has that member write the new
+//! order as a record. So the order also reaches members that were away, and all agree on which
+//! order is the newest. A member that lies can only delay it.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -109,13 +110,15 @@ impl Members {
         }
         reader.scanned_seal_index = Some(sealed.seal.index);
 
-        let all: Vec<_> = reader.keys.member_keys(&sealed.state, &replica.network).collect();
-        let replacements = all.iter().filter_map(|(cold, member)| {
+        let member_keys: Vec<_> =
+            reader.keys.member_keys(&sealed.state, &replica.network).collect();
+        let replacements = member_keys.iter().filter_map(|(cold, member)| {
             let admission = requested_admission(cold, member, &replica.network)?;
             Some((member.address, admission))
         });
         self.ballot.key_replacements = replacements.collect();
-        reader.keys_by_member = all.iter().map(|(cold, member)| (member.address, *cold)).collect();
+        reader.keys_by_member =
+            member_keys.iter().map(|(cold, member)| (member.address, *cold)).collect();
     }
 
     /// Moves our votes about a member to its new key when its cold key has replaced the old one.
@@ -164,10 +167,11 @@ impl Members {
         let filter = Filter { topic: Some(TOPIC.to_owned()), ..Filter::default() };
         let reader = &mut self.cold_keys;
         let end = record_index.indexed_height();
-        let next = record_index
+        let next_height = record_index
             .select(&ctx.db, &filter)
             .at_or_above(&ctx.db, reader.scanned_height.next());
-        let Some(block) = pruned::block_from(&ctx.db, next).filter(|block| block.height <= end)
+        let Some(block) =
+            pruned::block_from(&ctx.db, next_height).filter(|block| block.height <= end)
         else {
             reader.scanned_height = end;
             return;

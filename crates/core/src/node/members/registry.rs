@@ -1,5 +1,6 @@
 //! Exchanges readings with peers, and notices when the list of members does not follow the PoW
-//! ledger (`docs/protocol.md` §25).
+//! ledger (`docs/protocol.md` §25). A *reading* says which registry a node has read from its ledger
+//! for a round.
 
 use crate::coin::registry::ledger::LedgerFollower;
 use crate::coin::registry::own_readings::OwnReadings;
@@ -20,8 +21,8 @@ use crate::types::message::compact::RegistryChanges;
 use crate::types::message::reading::ReadingMessage;
 use crate::types::network::LedgerReader;
 
-/// The list is stuck when this many seals in a row have ignored a change. A single one does that
-/// whenever its first proposer is away.
+/// The list of members counts as stuck when this many seals in a row have ignored a change of the
+/// registry. One seal is not enough, since a seal ignores it whenever its first proposer is away.
 const IGNORING_SEALS_MAX: u32 = 6;
 /// After a start or a dead line, this is how long it may take to reach the readers.
 const READER_DIAL_GRACE_MS: u64 = 45_000;
@@ -190,7 +191,8 @@ impl RegistryTracker {
             return;
         }
 
-        if self.own.update(ctx, ledger, round) {
+        let has_new_readings = self.own.update(ctx, ledger, round);
+        if has_new_readings {
             self.readers.on_readings(&replica.key.public(), &self.own.all());
         }
         let sealed = replica.chain().sealed();
@@ -201,15 +203,15 @@ impl RegistryTracker {
             self.isolated_at = now;
         }
 
-        let turn = visiting_time(replica, round, ctx.now);
+        let first_visit_at = visiting_time(replica, round, ctx.now);
         let slot_ms = replica.network.clock.slot_ms;
-        let visit_times = self.readers.visits(round, turn, slot_ms).map(|(_, at)| at);
+        let visit_times = self.readers.visits(round, first_visit_at, slot_ms).map(|(_, at)| at);
         self.next_visit_at = visit_times.chain(self.readers.due()).filter(|at| *at > now).min();
 
         let to_dial = self.readers.list().filter(|reader| match &inputs.wanted {
             WantedReaders::All => true,
             WantedReaders::These(keys) => {
-                let mut visits = self.readers.visits(round, turn, slot_ms);
+                let mut visits = self.readers.visits(round, first_visit_at, slot_ms);
                 keys.contains(&reader.key)
                     || visits.any(|(visited, at)| visited == *reader && at <= now)
             }
@@ -336,8 +338,8 @@ fn visiting_time(replica: &Replica, round: Round, now: Now) -> Monotonic {
     now.mono.plus(visit_at.since(now.wall))
 }
 
-/// A reader is dialled where it is named, and else at the hosts in its record, which may have the
-/// only address of our family.
+/// The hosts at which a reader is dialled: first the one in the list of readers, then the hosts of
+/// its address record. The record may have the only address of an IP version that we can use.
 fn dial_target(reader: &LedgerReader, book: &AddressBook) -> Target {
     let mut hosts = vec![reader.host.clone()];
     hosts.extend(book.hosts_of(&reader.key).iter().filter(|host| **host != reader.host).cloned());

@@ -77,8 +77,9 @@ impl Members {
             && round.0 <= state.round.0 + FOUNDING_PERIOD_SEALS;
         upgrade.has_run_since_founding |= is_founding && replica.network.profile.is_some();
 
-        let has_looked = upgrade.last_readiness_check.is_some_and(|(looked, _)| looked == round);
-        if has_looked || !state.rule_set().can_switch() {
+        let has_checked =
+            upgrade.last_readiness_check.is_some_and(|(checked_in, _)| checked_in == round);
+        if has_checked || !state.rule_set().can_switch() {
             return;
         }
 
@@ -101,8 +102,8 @@ impl Members {
         if !state.rule_set().has_rules_2() {
             return None;
         }
-        if let height @ Some(_) = state.rule_switch_height() {
-            return Some(SwitchStatus { height, ..SwitchStatus::default() });
+        if let Some(height) = state.rule_switch_height() {
+            return Some(SwitchStatus { height: Some(height), ..SwitchStatus::default() });
         }
         let UpgradeStatus { waits_for, waits_for_count, .. } = self.upgrade_status(replica, now);
         let voted = self.ballot.upgrade.switch_vote(state, replica.voting_round(now)).is_some();

@@ -55,10 +55,12 @@ impl Records {
             return false;
         }
 
-        let last = self.last_own_record_number(replica);
+        let last_in_chain = self.last_own_record_number(replica);
         let new_client_writes = requests.iter().filter(|request| {
             let is_new = match request.number {
-                Some(number) => number > last && self.own_records.text_of(number).is_none(),
+                Some(number) => {
+                    number > last_in_chain && self.own_records.text_of(number).is_none()
+                }
                 None => true,
             };
             is_new && !is_program_topic(&request.topic)
