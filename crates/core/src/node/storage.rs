@@ -206,8 +206,10 @@ impl Storage {
         bytes: u32,
     ) -> &'a [OldBlock] {
         // The jump, eviction and backfill all send such requests, so each is offered the answer.
-        if self.jump.receive(ctx.now.mono, from, request, message, &mut replica.peers) {
-            replica.peers.answered(from, true, bytes);
+        let was_asked_by_jump =
+            self.jump.receive(ctx.now.mono, from, request, message, &mut replica.peers);
+        if was_asked_by_jump {
+            replica.peers.answered(from, was_asked_by_jump, bytes);
             return &[];
         }
 
@@ -218,8 +220,9 @@ impl Storage {
         } else {
             None
         };
-        if self.evictor.on_answer(from, request, page.is_some()) {
-            replica.peers.answered(from, true, bytes);
+        let was_asked_by_evictor = self.evictor.on_answer(from, request, page.is_some());
+        if was_asked_by_evictor {
+            replica.peers.answered(from, was_asked_by_evictor, bytes);
             return &[];
         }
 
@@ -227,7 +230,8 @@ impl Storage {
         {
             PageOutcome::Unasked => {}
             PageOutcome::Stored(count) => {
-                replica.peers.answered(from, true, bytes);
+                let was_asked = true;
+                replica.peers.answered(from, was_asked, bytes);
                 if let Some((blocks, _)) = page {
                     return &blocks[..count.min(blocks.len())];
                 }
@@ -289,13 +293,13 @@ impl Storage {
         question: &PastQuestion,
     ) {
         let sealed = &replica.chain().sealed().checkpoint;
-        let sources = HistoryServer {
+        let server = HistoryServer {
             db: &ctx.db,
             network: &replica.network,
             sealed,
             index: &self.record_index,
         };
-        let reply = match sources.answer(question) {
+        let reply = match server.answer(question) {
             Some(answer) if !self.evictor.must_decline(question) => {
                 PeerMessage::Past { request, answer: Box::new(answer) }
             }

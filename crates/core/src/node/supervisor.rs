@@ -128,8 +128,8 @@ impl<E> Supervisor<E> {
     /// that the node did not know. A new node reads the sign state again, so it is to be opened at
     /// once. If refusals repeat quickly, there is a pause.
     pub fn refused(&mut self, now: Monotonic, cause: E) {
-        let last = self.signature_refused_at.replace(now);
-        if last.is_some_and(|last| now.since(last) < REOPEN_BACKOFF_MIN_MS) {
+        let previous_refusal = self.signature_refused_at.replace(now);
+        if previous_refusal.is_some_and(|at| now.since(at) < REOPEN_BACKOFF_MIN_MS) {
             self.failed(now, cause);
         } else {
             self.stop(cause, now);

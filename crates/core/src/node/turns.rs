@@ -29,9 +29,11 @@ const SEARCHED_MAX: usize = 256;
 const SEARCHED_MS: u64 = 30 * DAY_MS;
 /// The most records that one event judges.
 const JUDGED_PER_EVENT_MAX: usize = 256;
-/// A node without an event for a slot and this long was frozen. An idle one wakes more often.
+/// A node that has had no event for a slot plus this time counts as frozen. Even an idle node wakes
+/// more often than that.
 const FROZEN_AFTER_MS: u64 = 6_000;
 
+/// When a turn is: its round and its slot.
 type Place = (Round, Slot);
 
 /// Follows the seals, and judges each turn once when its round is sealed.
@@ -128,7 +130,8 @@ impl TurnLog {
             && record_at(db, at).is_none()
             && own_block(replica, db, at).is_none()
             && !was_chain_full(replica, db, at);
-        // A node that ran has overlooked its slot because it lacked the seal of the draw.
+        // If the node was running, it has overlooked its slot because it lacked the seal from which
+        // the jurors were drawn.
         let why =
             if start < self.awake_since { MissReason::NotRunning } else { MissReason::Behind };
         is_missed.then_some(DutyRecord::Missed(why))
@@ -169,10 +172,10 @@ impl TurnView<'_> {
 
     fn sealed_turns(&self, db: &dyn DbView) -> Vec<PastTurn> {
         let Node { replica, turns: log, .. } = self.node;
-        let (until, turns) = &mut *log.cache.borrow_mut();
-        if *until < log.next_round {
-            let records = newest_records(replica, db, *until, log.next_round);
-            *until = log.next_round;
+        let (cached_until, turns) = &mut *log.cache.borrow_mut();
+        if *cached_until < log.next_round {
+            let records = newest_records(replica, db, *cached_until, log.next_round);
+            *cached_until = log.next_round;
             turns.extend(records.iter().map(|(at, record)| judge(replica, db, *at, record)));
             turns.drain(..turns.len().saturating_sub(SEARCHED_MAX));
         }

@@ -34,9 +34,10 @@
 //! could later stop the node.
 //!
 //! Listening needs a trusted clock and a connected member of the dial list. Substitutes will do if
-//! a round is sealed meanwhile. Once there is a seal,
-//! its first round must be a beat, in which a live twin sends a heartbeat. The node must have
-//! caught up with all known seals, but not with unsealed bodies, which a juror could withhold.
+//! a round is sealed meanwhile. Once the network has a seal, the first round of the listening must
+//! be a beat, because only then is another node with our key sure to send a heartbeat. The node
+//! must have caught up with all known seals, but not with unsealed bodies, which a juror could
+//! withhold.
 //!
 //! Not here: what a sign state allows ([`SignState::admit`]), its file
 //! (`shell/disk/sign_state_file.rs`), and which messages and records are searched, which the node
@@ -92,8 +93,8 @@ pub(crate) struct DoubleSignProtection {
     /// The round in which we began to listen; a break starts it over. We heard only a part of this
     /// round, so it does not count.
     listening_since: Option<Round>,
-    /// The last round of the listening in which we had only substitutes. It is forgotten while
-    /// fresh seals show that they are no island.
+    /// The last round of the listening in which we were connected only with substitutes. They might
+    /// be cut off from the rest of the network. A fresh seal shows that they are not, and clears this.
     doubtful_round: Option<Round>,
     /// Whether the key comes from a backup file, and its sign state has not been proven since.
     is_key_restored: bool,
@@ -324,9 +325,9 @@ impl DoubleSignProtection {
         // began to watch. But after two rounds of listening we have heard all that we voted before
         // the start. A vote that is new to us then is from another node. That does not hold for a
         // restored key, which may still meet a member of whom it knew nothing.
-        let now = self.network.clock.at(ctx.now.wall);
+        let present = self.network.clock.at(ctx.now.wall);
         let was_watching = !self.is_key_restored
-            && now.is_some_and(|(round, _)| self.has_listened_long_enough(round));
+            && present.is_some_and(|(round, _)| self.has_listened_long_enough(round));
         self.on_unknown_signature(ctx, SignRecord::Vote(record), was_watching, signed);
         SignatureCheck::Ours
     }
@@ -364,9 +365,9 @@ impl DoubleSignProtection {
         // ourselves.
         let was_watching = self.watching_since.is_some_and(|(round, _)| tx.round > round.next());
         let is_sent = signed.heartbeat.is_some_and(|sent| tx.round <= sent);
-        let now = self.network.clock.at(ctx.now.wall).map_or(Round(0), |(round, _)| round);
-        let is_due = tx.round <= now.next();
-        if !was_watching || !is_due || is_sent {
+        let present = self.network.clock.at(ctx.now.wall).map_or(Round(0), |(round, _)| round);
+        let is_too_early = tx.round > present.next();
+        if !was_watching || is_too_early || is_sent {
             return SignatureCheck::Skipped;
         }
 
@@ -394,8 +395,8 @@ impl DoubleSignProtection {
         if let Some((round, _)) = self.network.clock.at(ctx.now.wall) {
             // When a clock that was ahead is set right, `watching_since` lies in the future. It is
             // then reset, or we would take what another node signs now for our own past.
-            let begins = self.watching_since.is_none_or(|(since, _)| since > round);
-            if inputs.distrust.is_none() && begins {
+            let must_begin_watching = self.watching_since.is_none_or(|(since, _)| since > round);
+            if inputs.distrust.is_none() && must_begin_watching {
                 self.watching_since = Some((round, ctx.now.wall));
             }
             self.update_listening(round, inputs, signed);
@@ -576,7 +577,8 @@ impl DoubleSignProtection {
 
         // `watching_since` may be earlier than this round, because a break does not reset it.
         let since = *self.listening_since.get_or_insert(round);
-        // Any island has substitutes. But only the part that holds the quorum seals new rounds.
+        // A part of the network that is cut off has substitutes, too. But only the part that holds
+        // the quorum seals new rounds.
         let has_fresh_seal =
             inputs.sealed_round.is_some_and(|sealed| since < sealed && round <= sealed.next());
         if has_fresh_seal {
@@ -585,12 +587,12 @@ impl DoubleSignProtection {
             self.doubtful_round = Some(round);
         }
 
-        let waits = match signed.protection {
+        let can_be_proven = match signed.protection {
             ProtectionState::New | ProtectionState::Waiting => true,
             ProtectionState::Unproven(UnprovenReason::Missing) => self.is_key_restored,
             ProtectionState::Unproven(_) | ProtectionState::Proven => false,
         };
-        if waits && !inputs.is_behind && self.has_listened_long_enough(round) {
+        if can_be_proven && !inputs.is_behind && self.has_listened_long_enough(round) {
             // We cannot know whether this key signed slots before we began to listen. So these
             // slots stay closed, whatever the clock says later.
             let clock = &self.network.clock;
@@ -634,8 +636,8 @@ impl DoubleSignProtection {
     }
 }
 
-/// Whether one of these is forged. The iterator verifies as it goes, so this stops at the first
-/// forged one, and after [`CHECKS_PER_MESSAGE_MAX`] signatures.
+/// Whether one of the checks finds a forged signature. The iterator verifies as it goes, so this
+/// stops at the first forged signature, and after [`CHECKS_PER_MESSAGE_MAX`] signatures.
 fn any_invalid_signature(checks: impl Iterator<Item = SignatureCheck>) -> bool {
     let looked_at = checks.filter(|check| *check != SignatureCheck::Skipped);
     looked_at.take(CHECKS_PER_MESSAGE_MAX).any(|check| check == SignatureCheck::Forged)

@@ -7,8 +7,9 @@
 //! Hostile jurors could otherwise stop everybody, by showing headers without bodies, or by giving
 //! each node two different blocks. The price is that a late node may forge on an old tip.
 //!
-//! Why not take a better third block: a juror can sign a better one every second. Why not count
-//! tips of the same slot as equal: nodes that were given no bodies stay a slot behind.
+//! Two other remedies would not work. Taking a third block of the slot if it is better fails,
+//! because a juror can sign a better one every second. Counting all tips of one slot as equal fails,
+//! because nodes that were given no bodies stay a slot behind.
 
 use super::evidence::EvidenceKeeper;
 use crate::blocks::chain::Chain;
@@ -75,7 +76,8 @@ pub(super) fn forge(
     // The block before ours may be of this slot, by a proposer whose clock is ahead.
     let parent_time = inputs.chain.store().timestamp_of(&inputs.chain.tip().point, &ctx.db);
     let time = parent_time.map_or(ctx.now.wall, |parent_time| parent_time.max(ctx.now.wall));
-    let (block, rejected_txs) = build_block(time, inputs, round, false)?;
+    let is_marked = false;
+    let (block, rejected_txs) = build_block(time, inputs, round, is_marked)?;
     let point = block.header.point();
     let record = SignRecord::Block(BlockRecord { round, slot, hash: point.hash });
     let Ok(signed) = signed.admit(record) else {
@@ -94,11 +96,13 @@ pub(crate) fn forge_as_proposer(
 ) -> Option<ForgedBlock> {
     let time = inputs.chain.next_block_time(ctx.now.wall, &ctx.db);
     let (round, _) = inputs.network.clock.at(time)?;
-    let (block, rejected_txs) = build_block(time, inputs, round, true).ok()?;
+    let is_marked = true;
+    let (block, rejected_txs) = build_block(time, inputs, round, is_marked).ok()?;
     Some(ForgedBlock { point: block.header.point(), block, signed: *signed, rejected_txs })
 }
 
-/// Builds and signs a block on our tip.
+/// Builds and signs a block on our tip. `is_marked` gives its header the mark that further blocks
+/// and proposers' blocks carry.
 pub(super) fn build_block(
     time: Timestamp,
     inputs: &ForgeInputs,
@@ -107,8 +111,8 @@ pub(super) fn build_block(
 ) -> Result<(Block, Vec<(TxId, Refusal)>), MissReason> {
     let state = inputs.chain.state();
     // Evidence that somebody signed twice goes in before ordinary messages.
-    let ours = inputs.evidence.due(state, round, inputs.chain.sealed().seal);
-    let ours = ours.map(|evidence| {
+    let due_evidence = inputs.evidence.due(state, round, inputs.chain.sealed().seal);
+    let evidence_txs = due_evidence.map(|evidence| {
         let body = Body::Equivocation(Box::new(evidence.clone()));
         let tx = Tx::sign(round, body, inputs.key, inputs.network, inputs.verifier);
         IdentifiedTx { id: tx.id(), tx }
@@ -117,7 +121,7 @@ pub(super) fn build_block(
     let built = inputs.chain.rules().build_block_with_mark(
         &inputs.chain.tip().as_parent(),
         state,
-        ours.chain(inputs.mempool.candidates()),
+        evidence_txs.chain(inputs.mempool.candidates()),
         time,
         inputs.key,
         is_marked,
@@ -217,7 +221,7 @@ pub(super) fn is_awaited(inputs: &ForgeInputs, at: (Round, Slot), db: &dyn DbVie
 
 /// Whether this key has more than two thirds of the votes on seals.
 pub(crate) fn has_quorum_alone(state: &SealedState, key: &PublicKey) -> bool {
-    // Nobody outweighs more voters than a weight can count.
+    // A weight is a `u8`, so one voter cannot outweigh more than 255 others.
     if state.voters.len() > u8::MAX.into() {
         return false;
     }

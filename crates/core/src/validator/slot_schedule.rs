@@ -170,8 +170,8 @@ impl SlotSchedule {
     ) -> bool {
         // Each member sends at its own pseudo-random moment.
         let draw = hash("heartbeat", &[&self.own_address.0, &round.0.to_be_bytes()]).leading_u64();
-        let within = (network.clock.slot_ms * HEARTBEAT_SLOT_PERCENT / 100).max(1);
-        let at = network.clock.start_of(round, Slot(0)).plus(draw % within);
+        let window_ms = (network.clock.slot_ms * HEARTBEAT_SLOT_PERCENT / 100).max(1);
+        let at = network.clock.start_of(round, Slot(0)).plus(draw % window_ms);
         if now.wall < at {
             self.due = self.due.min(at);
             return false;
@@ -514,9 +514,9 @@ impl OwnSlot {
     }
 }
 
-/// From when on we forge in our slot where proposers forge, too. A block would lose against a
-/// proposal that is under way or about to come, so we wait for the pause that the voters make for
-/// us. Without a quorum that never comes.
+/// When we may begin to forge in our slot, on a network where proposers forge too. Our block would
+/// lose against a proposal that is under way or about to come. So we wait for the pause that the
+/// voters make for us, but at most for half the slot, since no pause comes without a quorum.
 fn time_beside_proposers(
     inputs: &ForgeInputs,
     at: (Round, Slot),
@@ -524,7 +524,8 @@ fn time_beside_proposers(
     db: &dyn DbView,
 ) -> Timestamp {
     let clock = &inputs.network.clock;
-    let start = clock.start_of(at.0, at.1);
+    let (round, slot) = at;
+    let start = clock.start_of(round, slot);
     if is_awaited(inputs, at, db) {
         start
     } else if inputs.is_voting || inputs.mempool.has_waiting_record() {

@@ -70,14 +70,14 @@ impl Timekeeper {
     }
 
     /// Compares the clocks, and returns what has changed. `built` is the date of this software.
-    /// `ahead` says that our clock is ahead of more than half of the dial list.
+    /// `is_ahead` says that our clock is ahead of more than half of the dial list.
     pub fn observe(
         &mut self,
         now: Now,
         network: &Network,
         built: Timestamp,
         signed: &SignState,
-        ahead: bool,
+        is_ahead: bool,
     ) -> Vec<Note> {
         let mut notes = Vec::new();
         if let Some(ms) = self.detect_clock_step(now) {
@@ -90,8 +90,9 @@ impl Timekeeper {
             self.pause = None;
         }
 
-        let ahead = ahead.then_some(ClockDistrust::AheadOfPeers);
-        let distrust = self.local_distrust_reason(now, network, built, signed).or(ahead);
+        let distrust_by_peers = is_ahead.then_some(ClockDistrust::AheadOfPeers);
+        let distrust =
+            self.local_distrust_reason(now, network, built, signed).or(distrust_by_peers);
         if distrust != self.distrust_reason {
             self.distrust_reason = distrust;
             notes.push(Note::ClockTrust { distrust });

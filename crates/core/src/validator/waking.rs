@@ -12,7 +12,8 @@ pub(crate) struct WakeHeartbeats {
     /// Whether we should send an extra heartbeat. True after a start and after the members have
     /// changed.
     pub is_heartbeat_wanted: bool,
-    /// Our last vote before the start, as long as we have been a voter ever since.
+    /// Our last vote before the start, or `Some(None)` if we had never voted. `None` unless we have
+    /// been a voter ever since the start.
     last_vote_before_start: Option<Option<VoteRecord>>,
     /// The digest of the registry and the active members at the last seal.
     members_at_last_seal: (Hash, Vec<PublicKey>),

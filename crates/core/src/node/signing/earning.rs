@@ -62,10 +62,10 @@ impl Earning {
 
         // A peer can always claim to be ahead, so the wait must end in time for a block.
         let clock = &replica.network.clock;
-        let longest_ms = clock.slot_ms * u64::from(clock.slots) / 2;
+        let wait_ms_max = clock.slot_ms * u64::from(clock.slots) / 2;
         let until = match wait {
             Some((until, waiting_round)) if waiting_round == round => until,
-            _ => now.plus(longest_ms),
+            _ => now.plus(wait_ms_max),
         };
         self.wait = Some((until, round));
         now >= until
@@ -77,9 +77,9 @@ impl Earning {
         replica: &Replica,
         intended: &IntendedRegistration,
     ) -> bool {
-        let tip_round = replica.chain().tip().at.map(|(round, _)| round.next());
+        let round_after_tip = replica.chain().tip().at.map(|(round, _)| round.next());
         let entry = replica.sealed_state().registered(&replica.own_address);
-        tip_round >= replica.blocks.round()
+        round_after_tip >= replica.blocks.round()
             && entry.is_some_and(|entry| self.refuses(entry, intended, replica))
     }
 
@@ -99,8 +99,9 @@ impl Earning {
         }
     }
 
-    /// Whether we send no heartbeats under this entry of ours. An owner who changes the settings of
-    /// a node that earns already does not stop it.
+    /// Whether we refuse to send heartbeats under this registration of ours, because it pays an address
+    /// that our owner does not want. A node that earns already goes on, even if its owner changes the
+    /// settings.
     pub(in crate::node) fn refuses(
         &self,
         entry: &Registered,

@@ -1,8 +1,9 @@
-//! Tells a standstill of a coin's network from an island, for a node that listens before it signs.
+//! Finds out whether a coin's network stands still, or whether this node is only cut off from it.
+//! A node needs to know that while it listens before it signs.
 //!
-//! Such a node usually knows by a new seal that it hears the real network. But if the seal needs its
-//! own vote, none comes. It then goes by the voters that it hears: with more than a third of the
-//! weight among them, the others cannot seal either.
+//! Such a node usually knows by a new seal that it hears the real network. But if the seal needs the
+//! node's own vote, no seal comes. The node then goes by the voters that it hears. If they have more
+//! than a third of the weight, the other voters cannot seal either.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,5 @@
-//! Decides when the journal is flushed, and when the database takes it in
-//! (`docs/protocol/13-storage.md`).
+//! Decides when the journal is flushed, and when its batches are moved into the database, which is
+//! called an *intake* (`docs/protocol/13-storage.md`).
 //!
 //! The node asks for every batch to be on disk at once. That costs two flushes and many pages each
 //! time, although most batches hold only what peers have too. So after the switch (§22) this file
@@ -75,7 +75,8 @@ impl FlushSchedule {
     fn write(&mut self, now: Monotonic, batch: Batch, outputs: &mut Vec<Output>) {
         let path = WritePath::for_batch(&batch);
         if path == WritePath::Direct {
-            return self.commit(now, Output::Persist(batch), outputs);
+            self.commit(now, Output::Persist(batch), outputs);
+            return;
         }
         outputs.push(Output::Append(batch));
         let flush_at = *self.flush_at.get_or_insert(now.plus(FLUSH_DELAY_MS));

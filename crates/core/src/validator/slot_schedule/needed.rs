@@ -116,7 +116,8 @@ impl BlockDemandHistory {
     ) {
         let clock = &inputs.network.clock;
         let chain = inputs.chain;
-        let mut from = clock.start_of(first.0, first.1);
+        let (first_round, first_slot) = first;
+        let mut from = clock.start_of(first_round, first_slot);
 
         // If the clock was set back, these slots come a second time. Forget the first.
         while self.runs.back().is_some_and(|run| run.until > from.min(now)) {
