@@ -253,8 +253,8 @@ impl Node {
         self.signatures_of_last_event as u64
     }
 
-    /// Sets from how many voters on the node asks its peers for votes. By default it does so only in
-    /// large networks.
+    /// Sets the least number of voters at which the node asks its peers for votes. By default it
+    /// does so only in large networks.
     pub fn set_voters_for_polling(&mut self, voters: usize) {
         self.signing.set_voters_for_polling(voters);
     }

@@ -404,8 +404,8 @@ impl Availability {
 
     /// Whether so many voters are known to be missing that the others could not seal.
     pub(super) fn lacks_online_quorum(&self, replica: &Replica) -> bool {
-        // Usually so few voters are in doubt that the others have a quorum even in the worst case: each
-        // doubtful voter has the greatest weight, and the total is as small as it can be.
+        // Usually so few voters are in doubt that the others have a quorum even in the worst case:
+        // each doubtful voter has the greatest weight, and the total is as small as it can be.
         let voters = &replica.sealed_state().voters;
         let total_weight_min = voters.len() as u64;
         let doubtful_weight_max = u64::from(WEIGHT_MAX) * self.presence.doubtful().count() as u64;

@@ -428,8 +428,8 @@ impl Blocks {
         header.is_further() && self.chain.anchor_of(header.round).state.proposers_forge()
     }
 
-    /// Whether an announced header is that of a proposer's block which neither a certificate nor the
-    /// voting asks for yet.
+    /// Whether an announced header is that of a proposer's block which neither a certificate nor
+    /// the voting asks for yet.
     pub(super) fn is_offer_for_later(&self, header: &SignedHeader) -> bool {
         self.is_offer(header)
             && !self.chain.awaits_seal()

@@ -208,8 +208,9 @@ impl Connections {
             let unlisted = unlisted.filter_map(|member| self.dial_target(state, &member.address));
             unlisted.chain(inactive_members(&self.address_book, replica, state)).collect()
         } else {
-            // Inactive members are dialled only to fill up a short dial list. If the list is complete,
-            // so many members are active that a returning one finds somebody at a known address.
+            // Inactive members are dialled only to fill up a short dial list. If the list is
+            // complete, so many members are active that a returning one finds somebody at a known
+            // address.
             let room = (state.parameters.dial_count as usize).saturating_sub(list.len());
             inactive_members(&self.address_book, replica, state).take(room).collect()
         };

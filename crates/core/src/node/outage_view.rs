@@ -86,8 +86,8 @@ impl<'a> OutageView<'a> {
         self.node.replica.display_name(key)
     }
 
-    /// The key under which the verdicts list a member. `None` if they do not list it, and `Some(None)`
-    /// for this node.
+    /// The key under which the verdicts list a member. `None` if they do not list it, and
+    /// `Some(None)` for this node.
     fn key_of(&self, member: &Address) -> Option<Option<&'a PublicKey>> {
         self.keys.iter().find(|(address, _)| address == member).map(|(_, key)| *key)
     }

@@ -92,8 +92,8 @@ impl Replica {
         self.blocks.chain().sealed().state.may_send(&self.own_address, &self.network)
     }
 
-    /// Whether we hold a member's heartbeat for `round` that counts on our chain (§6). It need not be
-    /// in a block yet. `round` must be the present round or the one before.
+    /// Whether we hold a member's heartbeat for `round` that counts on our chain (§6). It need not
+    /// be in a block yet. `round` must be the present round or the one before.
     pub(crate) fn has_counting_heartbeat(&self, member: &PublicKey, round: Round) -> bool {
         let statement = Statement { round, sender: *member, subject: Subject::Heartbeat };
         let state = self.chain().state();
@@ -106,8 +106,8 @@ impl Replica {
         held.is_some_and(|(heartbeat, _)| earlier.is_heard_by(heartbeat, newest, &self.network))
     }
 
-    /// Whether we hold any heartbeat of a member for `round`, which must be the present round or the
-    /// one before.
+    /// Whether we hold any heartbeat of a member for `round`, which must be the present round or
+    /// the one before.
     pub(super) fn has_heartbeat(&self, member: &PublicKey, round: Round) -> bool {
         let statement = Statement { round, sender: *member, subject: Subject::Heartbeat };
         let key = TxKey::Statement(statement);

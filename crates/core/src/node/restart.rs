@@ -9,8 +9,8 @@
 //!
 //! The restart's block can also be a prepared one beside the best chain.
 //!
-//! A restart could instead be a row in the PoW ledger that yields to certificates. But then one late
-//! certificate, or one orphaned row, would split honest nodes.
+//! A restart could instead be a row in the PoW ledger that yields to certificates. But then one
+//! late certificate, or one orphaned row, would split honest nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -329,7 +329,8 @@ impl<'a> Standstill<'a> {
             return false;
         }
 
-        // A member with a newer seal than ours has gone on to another chain, whatever it voted before.
+        // A member with a newer seal than ours has gone on to another chain, whatever it voted
+        // before.
         let peer = node.replica.peers.with_key(key);
         let ours = node.replica.chain().certified_index();
         if let Some(peer) = peer

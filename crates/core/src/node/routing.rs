@@ -121,8 +121,8 @@ impl Node {
                 availability.delegate_alerts(ctx, replica, &call);
                 Answer::Watched(Vec::new())
             }
-            Request::Invitation(request) => Answer::Acknowledged(
-                self.joining.handle_invitation(ctx, replica, members, *request),
+            Request::Invitation(invitation) => Answer::Acknowledged(
+                self.joining.handle_invitation(ctx, replica, members, *invitation),
             ),
             Request::Upgrade { is_for } => {
                 Answer::Acknowledged(members.vote_on_upgrade(ctx, replica, is_for))

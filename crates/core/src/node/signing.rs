@@ -507,7 +507,8 @@ impl Signing {
             let revision = replica.chain().revision();
             self.handle_outcomes(ctx, replica, outcomes);
             replica.blocks.take_offered_block(ctx, &mut replica.peers);
-            // The loop ends, since a view has only one block of ours, and an offer is taken only once.
+            // The loop ends, since a view has only one block of ours, and an offer is taken only
+            // once.
             if replica.chain().revision() == revision {
                 return;
             }

@@ -94,7 +94,8 @@ pub(crate) struct DoubleSignProtection {
     /// round, so it does not count.
     listening_since: Option<Round>,
     /// The last round of the listening in which we were connected only with substitutes. They might
-    /// be cut off from the rest of the network. A fresh seal shows that they are not, and clears this.
+    /// be cut off from the rest of the network. A fresh seal shows that they are not, and clears
+    /// this.
     doubtful_round: Option<Round>,
     /// Whether the key comes from a backup file, and its sign state has not been proven since.
     is_key_restored: bool,

@@ -8,8 +8,8 @@
 //! each node two different blocks. The price is that a late node may forge on an old tip.
 //!
 //! Two other remedies would not work. Taking a third block of the slot if it is better fails,
-//! because a juror can sign a better one every second. Counting all tips of one slot as equal fails,
-//! because nodes that were given no bodies stay a slot behind.
+//! because a juror can sign a better one every second. Counting all tips of one slot as equal
+//! fails, because nodes that were given no bodies stay a slot behind.
 
 use super::evidence::EvidenceKeeper;
 use crate::blocks::chain::Chain;

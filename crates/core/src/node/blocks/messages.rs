@@ -59,8 +59,8 @@ impl Blocks {
         }
     }
 
-    /// Tells a member of the messages that wait for a block, if we are a member too. Strangers are not
-    /// told, because they could make us send half a megabyte with each new connection.
+    /// Tells a member of the messages that wait for a block, if we are a member too. Strangers are
+    /// not told, because they could make us send half a megabyte with each new connection.
     pub(super) fn announce_mempool(&self, ctx: &mut EventContext, peers: &Peers, to: &Peer) {
         if to.masternode && self.is_masternode(peers) {
             self.relay.announce_mempool(ctx, to, &self.mempool, peers);

@@ -73,8 +73,8 @@ struct Search {
 }
 
 impl Substitutes {
-    /// Keeps the connected members of the old dial list as substitutes. Call it before the peers get a
-    /// new dial list.
+    /// Keeps the connected members of the old dial list as substitutes. Call it before the peers
+    /// get a new dial list.
     pub(super) fn begin_round(&mut self, peers: &Peers) {
         let drawn = peers.ready().filter(|peer| peer.on_dial_list);
         self.kept.extend(drawn.filter_map(|peer| peer.key));

@@ -1,5 +1,5 @@
-//! Reports on the progress of admissions. A member tells newcomers how far their admission has come,
-//! and a newcomer asks its peers about its own (`docs/protocol/05-registry.md`).
+//! Reports on the progress of admissions. A member tells newcomers how far their admission has
+//! come, and a newcomer asks its peers about its own (`docs/protocol/05-registry.md`).
 //!
 //! A node that is no member asks each peer once. A member reports only on the key that the peer has
 //! proven in its hello, and again whenever the report changes. The newcomer may have no blocks, so
@@ -143,8 +143,8 @@ impl Joining {
         }
     }
 
-    /// The applicants whose requests need no answer from our operator any more, because the operator
-    /// or too many voters have declined them.
+    /// The applicants whose requests need no answer from our operator any more, because the
+    /// operator or too many voters have declined them.
     pub(in crate::node) fn declined_applicants(
         &self,
         stage_of: impl Fn(PublicKey) -> JoinStage,

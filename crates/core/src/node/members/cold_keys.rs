@@ -1,5 +1,5 @@
 //! Reads the orders of cold keys from sealed records, and writes the orders that new boards bring
-//! (`membership/cold_keys.rs`). An *order* is a `KeyReplacement`: with it, a member's cold key gives
+//! (`friends/cold_keys.rs`). An *order* is a `KeyReplacement`: with it, a member's cold key gives
 //! the member's seat to the key of a new board.
 //!
 //! A new board asks any member for the number of the last order, and has that member write the new

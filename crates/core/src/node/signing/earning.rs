@@ -99,9 +99,9 @@ impl Earning {
         }
     }
 
-    /// Whether we refuse to send heartbeats under this registration of ours, because it pays an address
-    /// that our owner does not want. A node that earns already goes on, even if its owner changes the
-    /// settings.
+    /// Whether we refuse to send heartbeats under this registration of ours, because it pays an
+    /// address that our owner does not want. A node that earns already goes on, even if its owner
+    /// changes the settings.
     pub(in crate::node) fn refuses(
         &self,
         entry: &Registered,

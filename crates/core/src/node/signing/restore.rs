@@ -20,7 +20,7 @@ pub(super) struct RestoreWait {
 }
 
 impl RestoreWait {
-    /// Makes `inputs` stricter, so that less counts as listening for a restored key. Returns whether
+    /// Adjusts `inputs` to what counts as listening for a restored key. Returns whether
     /// all members are connected, in which case there is no need to wait for a beat.
     pub(super) fn restrict_listening(
         &mut self,
@@ -34,7 +34,8 @@ impl RestoreWait {
         let RestoreProgress { stage, answered, missing } =
             self.progress.insert(facts.judge(&self.key));
 
-        // The listening begins again when a member turns up, so that each is heard for the whole time.
+        // The listening begins again when a member turns up, so that each is heard for the whole
+        // time.
         let is_steady = before.is_some_and(|before| before.answered == *answered);
         let hears_all = is_steady && !answered.is_empty() && missing.is_empty();
         let hears_enough = hears_all || is_vote_needed;
@@ -47,8 +48,8 @@ impl RestoreWait {
         let round = replica.voting_round(ctx.now);
         if hears_enough && self.asked_for_votes_in != Some(round) {
             self.asked_for_votes_in = Some(round);
-            // Unasked, members repeat only their own votes. A request for view 0 gets us all votes of
-            // their present view.
+            // Unasked, members repeat only their own votes. A request for view 0 gets us all votes
+            // of their present view.
             let request = PeerMessage::WantVotes {
                 index: facts.own_seal + 1,
                 view: 0,

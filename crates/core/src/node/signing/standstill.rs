@@ -1,9 +1,9 @@
 //! Finds out whether a coin's network stands still, or whether this node is only cut off from it.
 //! A node needs to know that while it listens before it signs.
 //!
-//! Such a node usually knows by a new seal that it hears the real network. But if the seal needs the
-//! node's own vote, no seal comes. The node then goes by the voters that it hears. If they have more
-//! than a third of the weight, the other voters cannot seal either.
+//! Such a node usually knows by a new seal that it hears the real network. But if the seal needs
+//! the node's own vote, no seal comes. The node then goes by the voters that it hears. If they have
+//! more than a third of the weight, the other voters cannot seal either.
 
 use std::collections::BTreeSet;
 
