@@ -66,8 +66,8 @@ impl Address {
 
     /// Reads an address of the network with this prefix.
     pub fn parse(text: &str, prefix: u8) -> Result<Address, AddressError> {
-        let bad = text.char_indices().find(|(_, c)| !is_base58(*c));
-        if let Some((at, character)) = bad {
+        let invalid = text.char_indices().find(|(_, character)| !is_base58(*character));
+        if let Some((at, character)) = invalid {
             return Err(AddressError::Character(character, text[..at].chars().count() + 1));
         }
         if text.len() > ADDRESS_CHARS_MAX {
@@ -115,9 +115,10 @@ impl<'de> Deserialize<'de> for Address {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Address, D::Error> {
         if deserializer.is_human_readable() {
             let text = String::deserialize(deserializer)?;
-            let prefix =
-                bs58::decode(&text).into_vec().ok().and_then(|bytes| bytes.first().copied());
-            Address::parse(&text, prefix.unwrap_or(0)).map_err(serde::de::Error::custom)
+            // The network is not known here, so the address is checked against its own prefix.
+            let bytes = bs58::decode(&text).into_vec().unwrap_or_default();
+            let prefix = bytes.first().copied().unwrap_or(0);
+            Address::parse(&text, prefix).map_err(serde::de::Error::custom)
         } else {
             <[u8; 25]>::deserialize(deserializer).map(Address)
         }

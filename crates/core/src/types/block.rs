@@ -23,7 +23,7 @@ pub struct Block {
     pub messages: Vec<Tx>,
 }
 
-/// The messages of a block, with their ids. These are hashed when they are first asked for, and
+/// The messages of a block, with their ids. The ids are computed when they are first asked for, and
 /// then kept.
 #[derive(Debug, Clone)]
 pub struct BlockBody {
@@ -49,9 +49,9 @@ pub fn messages_root(ids: &[TxId]) -> Hash {
     merkle::root(ids.iter().map(message_leaf))
 }
 
-/// H("leaf", id): the leaf of a message in that tree. If it were the id itself, a shorter list with
-/// an inner node in it would have the same root, and anybody could announce a block with ids of
-/// messages that do not exist.
+/// H("leaf", id): the leaf of a message in the block's Merkle tree. If the leaf were the id itself,
+/// a shorter list with an inner node in it would have the same root, and anybody could announce a
+/// block with ids of messages that do not exist.
 pub fn message_leaf(id: &TxId) -> Hash {
     hash("leaf", &[&id.0.0])
 }

@@ -1,6 +1,6 @@
-//! What voters agree on to seal a round: the checkpoint, and the lists of which it has the digests
-//! (`docs/protocol.md` §10). A checkpoint for which voters with more than two thirds of the weight
-//! have signed is a seal (`seal.rs`).
+//! What voters agree on to seal a round: the checkpoint, and the registry and the list of voters
+//! whose digests it holds (`docs/protocol.md` §10). A checkpoint that voters with more than two
+//! thirds of the weight have signed is a seal (`seal.rs`).
 
 use std::net::Ipv4Addr;
 
@@ -122,8 +122,8 @@ impl Checkpoint {
     /// earlier one. No block of it may follow, and no later seal may be about it. Genesis ends no
     /// round, because its own round has blocks still to come. Nor does a quick seal end its own.
     pub fn closes(&self, round: Round) -> bool {
-        self.index > SealIndex::GENESIS
-            && (round < self.round || round == self.round && !self.is_quick())
+        let is_over = round < self.round || (round == self.round && !self.is_quick());
+        self.index > SealIndex::GENESIS && is_over
     }
 
     /// Whether this is a quick seal, which makes a block final but changes no state (§19).
@@ -172,9 +172,10 @@ impl Checkpoint {
         fits && !self.closes(next.round)
     }
 
-    /// Whether this checkpoint is `listed` itself, or a later one by the voters that it names.
+    /// Whether this checkpoint is `listed` itself, or is a later checkpoint that was decided by the
+    /// voters that `listed` names.
     pub(crate) fn vouches_for(&self, listed: &Checkpoint) -> bool {
-        self == listed || self.index > listed.index && self.signers == listed.voters
+        self == listed || (self.index > listed.index && self.signers == listed.voters)
     }
 
     /// The sealed block.

@@ -224,9 +224,9 @@ impl Clock {
 
     /// Round and slot at a time, or `None` before the origin.
     pub fn at(&self, time: Timestamp) -> Option<(Round, Slot)> {
-        let since = time.0.checked_sub(self.origin.0)?;
-        let round = since / self.round_ms();
-        let slot = since % self.round_ms() / self.slot_ms;
+        let elapsed_ms = time.0.checked_sub(self.origin.0)?;
+        let round = elapsed_ms / self.round_ms();
+        let slot = elapsed_ms % self.round_ms() / self.slot_ms;
         Some((Round(round), Slot(u32::try_from(slot).expect("below the slots of a round"))))
     }
 
@@ -242,8 +242,8 @@ impl Clock {
 
     /// Start of a slot.
     pub fn start_of(&self, round: Round, slot: Slot) -> Timestamp {
-        let rounds = round.0.saturating_mul(self.round_ms());
-        self.origin.plus(rounds).plus(u64::from(slot.0) * self.slot_ms)
+        let round_offset_ms = round.0.saturating_mul(self.round_ms());
+        self.origin.plus(round_offset_ms).plus(u64::from(slot.0) * self.slot_ms)
     }
 
     /// End of a slot, which is the start of the next.
@@ -278,14 +278,14 @@ pub fn words(ms: u64) -> String {
 pub(crate) fn time_and_wait(at: Timestamp, now: Timestamp) -> String {
     const MINUTE_MS: u64 = 60_000;
 
-    let minutes = at.plus(MINUTE_MS / 2).0 % DAY_MS / MINUTE_MS;
+    let minute_of_day = at.plus(MINUTE_MS / 2).0 % DAY_MS / MINUTE_MS;
     let wait = match at.since(now) {
         ..1_000 => "any moment now".to_owned(),
         ms @ ..120_000 => format!("in {}", words(ms)),
         // Longer times are given in whole minutes.
         ms => format!("in {}", words(ms.saturating_add(MINUTE_MS / 2))),
     };
-    format!("{:02}:{:02} UTC, {wait}", minutes / 60, minutes % 60)
+    format!("{:02}:{:02} UTC, {wait}", minute_of_day / 60, minute_of_day % 60)
 }
 
 impl fmt::Display for Round {

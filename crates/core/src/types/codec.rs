@@ -15,7 +15,7 @@ use super::hash::{Hash, Hasher};
 
 /// The initial size of the encoding buffer. Most values fit, such as a header or a message.
 const INITIAL_CAPACITY: usize = 384;
-/// A hasher gets this many bytes in each call, since single ones would be slow.
+/// A hasher gets this many bytes in each call, since a call for each byte would be slow.
 const HASHED_AT_ONCE: usize = 4_096;
 
 /// Why bytes cannot be decoded.

@@ -1,5 +1,6 @@
-//! What the owner of a member signs with the key that it keeps away from its board
-//! (`docs/protocol/04-keys.md`).
+//! Orders to replace a member's keys, and the messages about them (`docs/protocol/04-keys.md`).
+//!
+//! The member's owner signs such an order with the *cold key*, which is kept away from the board.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +11,7 @@ use super::name::Name;
 
 /// The topic of the records that hold orders signed by cold keys.
 pub const TOPIC: &str = "cold-key";
-/// The most cold-key orders for one member. This bounds what a faulty one makes others store.
+/// The most cold-key orders for one member. This bounds what a faulty member makes others store.
 pub const ORDERS_MAX: u64 = 64;
 
 /// Which of a member's two keys a cold-key order replaces.

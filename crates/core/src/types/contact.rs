@@ -1,20 +1,20 @@
 //! Where the owner of a node wants to be told when the node is in trouble: a mail address, or a
 //! page that takes a text.
 //!
-//! A member leaves its contact with other members, and one of them writes there when the member has
-//! vanished. So a contact makes other people's boards send something, and it comes from somebody
-//! who may be hostile. Two things must not happen:
+//! A member leaves its contact with other members, and one of them sends an alert to it when the
+//! member has vanished. So a contact makes other people's boards send something, and it comes from
+//! somebody who may be hostile. Two things must not happen:
 //!
-//! - It must not reach into the home of who sends: `https://192.168.1.1/reboot` would be the router
-//!   there. So only names that can be public are taken, and no IP addresses. A public name can
-//!   still lead to a private address: the sender looks at that again
+//! - A contact must not reach into the sender's home network: `https://192.168.1.1/reboot` would be
+//!   the router there. So only names that can be public are accepted, and no IP addresses. A public
+//!   name can still lead to a private address, which the sender checks
 //!   (`crates/node/src/outbound/guard.rs`).
-//! - It must not be anything else than a contact for a shell, a mail program or `curl`. So only a
-//!   few characters are allowed.
+//! - A shell, a mail program or `curl` must not take a contact for a command or an option. So only
+//!   a few characters are allowed.
 //!
-//! The first rule protects others, so it does not hold for the owner's own board: that may write to
-//! a server at home, or to another port ([`Contact::parse_own`]). Such a contact is never given to
-//! other members.
+//! The first rule protects others, so it does not hold for the owner's own board, which may write
+//! to a server at home, or to another port ([`Contact::parse_own`]). Such a contact is never given
+//! to other members.
 
 use std::fmt;
 use std::net::Ipv6Addr;
@@ -62,15 +62,18 @@ impl Contact {
             return Err(ContactError::Kind);
         }
         let contact = Contact::parse_own(text)?;
-        match split_port(contact.authority())? {
-            (_, Some(_)) => Err(ContactError::Characters),
-            (host, None) if is_private_host(host) => Err(ContactError::Private),
-            (_, None) => Ok(contact),
+        let (host, port) = split_port(contact.authority())?;
+        if port.is_some() {
+            return Err(ContactError::Characters);
         }
+        if is_private_host(host) {
+            return Err(ContactError::Private);
+        }
+        Ok(contact)
     }
 
-    /// Parses a contact for the owner's own node, which may be private. Only then is `http://`
-    /// allowed.
+    /// Parses a contact for the owner's own node, which may be private. `http://` is allowed only
+    /// for a private host.
     pub fn parse_own(text: &str) -> Result<Contact, ContactError> {
         if text.len() > CONTACT_MAX {
             return Err(ContactError::Characters);
@@ -169,11 +172,12 @@ fn is_alphanumeric_or(text: &str, others: &[u8]) -> bool {
 
 /// Whether a host is an IP address, or has a name that cannot be public.
 fn is_private_host(host: &str) -> bool {
-    let Some((_, end)) = host.rsplit_once('.') else { return true };
-    let end = end.to_ascii_lowercase();
-    // The end of an IP address is a number, and no name ends like that.
-    let is_ip = end.bytes().any(|byte| byte.is_ascii_digit()) && !end.starts_with("xn--");
-    is_ip || PRIVATE_DOMAINS.contains(&end.as_str())
+    let Some((_, last_label)) = host.rsplit_once('.') else { return true };
+    let last_label = last_label.to_ascii_lowercase();
+    // An IP address ends with a number. No top-level domain has a digit, except in Punycode.
+    let has_digit = last_label.bytes().any(|byte| byte.is_ascii_digit());
+    let is_ip = has_digit && !last_label.starts_with("xn--");
+    is_ip || PRIVATE_DOMAINS.contains(&last_label.as_str())
 }
 
 impl fmt::Display for Contact {

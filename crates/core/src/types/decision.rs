@@ -44,14 +44,17 @@ impl Decision {
     /// decisions exclude each other: a member can be for one of them only, and when one is made,
     /// the votes for the others are void.
     pub fn excludes(&self, other: &Decision) -> bool {
-        let same_matter = match (self, other) {
-            (Decision::Admit { name: one, .. }, Decision::Admit { name: other, .. }) => {
-                one == other
+        let is_same_name_or_parameter = match (self, other) {
+            (Decision::Admit { name, .. }, Decision::Admit { name: other_name, .. }) => {
+                name == other_name
             }
-            (Decision::Set(one), Decision::Set(other)) => one.parameter == other.parameter,
+            (Decision::Set(setting), Decision::Set(other_setting)) => {
+                setting.parameter == other_setting.parameter
+            }
             _ => false,
         };
-        same_matter || self.member().is_some() && self.member() == other.member()
+        let is_same_member = self.member().is_some() && self.member() == other.member();
+        is_same_name_or_parameter || is_same_member
     }
 
     /// Whether the members of a network can decide this at all. Where a PoW ledger says who is
@@ -66,10 +69,10 @@ impl Decision {
     }
 }
 
-/// Whether a member may be for all of these at the same time: they are not too many, none excludes
-/// another, and all are of a kind that the members of this network can decide. Whether a decision
-/// can be carried out is not asked here: that changes with time, and a parameter may be one that
-/// only newer versions know.
+/// Whether a member may vote for all of these decisions at the same time: they are not too many,
+/// none excludes another, and all are of a kind that the members of this network can decide.
+/// Whether a decision can be carried out is not asked here: that changes with time, and a parameter
+/// may be one that only newer versions know.
 pub fn is_ballot(decisions: &[Decision], source: Source) -> bool {
     decisions.len() <= BALLOT_MAX
         && decisions.iter().all(|decision| decision.is_allowed_for(source))

@@ -21,8 +21,8 @@ pub enum Family {
 }
 
 impl Family {
-    /// Both, in the order in which they are dialled. IPv4 is first, because a node learns its own
-    /// IPv4 address only from such connections.
+    /// Both families, in the order in which they are dialled. IPv4 is first, because a node learns
+    /// its own IPv4 address only from IPv4 connections.
     pub const BOTH: [Family; 2] = [Family::V4, Family::V6];
 
     /// The family of an address.
@@ -51,8 +51,8 @@ impl Endpoint {
         Family::BOTH.into_iter().filter(move |family| has_both || *family == self.family())
     }
 
-    /// Whether it names one port of one machine. An IPv4 address in the form of IPv6 does not
-    /// count: it would be a second name for it.
+    /// Whether the endpoint names one port of one machine. An IPv4 address that is mapped into IPv6
+    /// does not count, since the machine would then have two names.
     pub fn is_dialable(&self) -> bool {
         let is_special = match self.ip {
             IpAddr::V4(ip) => ip.is_broadcast(),

@@ -2,8 +2,8 @@
 //! (`docs/protocol.md` §7, §10).
 //!
 //! The two signatures are all the proof that is needed. Everybody can check them, whatever chain
-//! they follow. The two are always in the same order, so that there is one form of the same
-//! evidence.
+//! they follow. The two blocks or votes are sorted, so that a piece of evidence has only one
+//! encoding.
 
 use std::fmt;
 
@@ -75,13 +75,15 @@ impl Evidence {
             Evidence::Blocks(low, high) => {
                 let a = &low.header;
                 let b = &high.header;
-                let same = a.forger == b.forger && (a.round, a.slot) == (b.round, b.slot);
-                same && a != b && low.hash() < high.hash()
+                let is_same_turn = a.forger == b.forger && a.round == b.round && a.slot == b.slot;
+                is_same_turn && a != b && low.hash() < high.hash()
             }
             Evidence::Votes(low, high) => {
-                let same = low.voter == high.voter
-                    && (low.index, low.view, low.step) == (high.index, high.view, high.step);
-                same && low.value < high.value
+                let is_same_turn = low.voter == high.voter
+                    && low.index == high.index
+                    && low.view == high.view
+                    && low.step == high.step;
+                is_same_turn && low.value < high.value
             }
         }
     }
@@ -97,8 +99,8 @@ impl Evidence {
         }
     }
 
-    /// Whether these are two proposals, or one of them is a marked header. After the switch a
-    /// proposer may sign many of those (§24).
+    /// Whether the evidence has two proposals, or a header with `Header::MARK`. After the switch of
+    /// §24, a proposer may sign many proposals and marked headers.
     pub(crate) fn is_of_proposer(&self) -> bool {
         match self {
             Evidence::Blocks(low, high) => low.header.is_further() || high.header.is_further(),

@@ -37,15 +37,15 @@ impl Header {
     /// The value of `reveal` that marks a further block or a proposer's block (§24).
     pub(crate) const MARK: Option<Hash> = Some(Hash([0; 32]));
 
-    /// Whether it is marked as a *further block*, which stands on a sealed block of its own slot
-    /// (`docs/protocol/appendix.md`). Where proposers forge, the mark is that of their blocks
-    /// (§24). Under rules 1 it means nothing.
+    /// Whether the header is marked as a *further block*, which stands on a sealed block of its own
+    /// slot (`docs/protocol/appendix.md`). Where proposers forge, the mark says that a proposer has
+    /// forged the block (§24). Under rules 1 it means nothing.
     pub fn is_further(&self) -> bool {
         self.reveal == Header::MARK
     }
 
-    /// Under rules 2 a juror may sign one header for each such position: the round, the slot and,
-    /// for a block that is not the first of its slot, the height.
+    /// The round, the slot and, for a block that is not the first of its slot, the height. Under
+    /// rules 2 a juror may sign one header for each such position.
     pub(crate) fn signing_position(&self) -> (Round, Slot, Option<Height>) {
         (self.round, self.slot, self.is_further().then_some(self.height))
     }

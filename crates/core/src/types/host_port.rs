@@ -109,8 +109,9 @@ impl HostPort {
 
     fn from_name(name: String, port: u16) -> Result<HostPort, HostPortError> {
         // The C library would read 192.168.1 or 0x7f000001 as an IP address.
-        let last = name.rsplit('.').next().unwrap_or_default();
-        let is_number = last.starts_with("0x") || last.bytes().all(|byte| byte.is_ascii_digit());
+        let last_label = name.rsplit('.').next().unwrap_or_default();
+        let is_number =
+            last_label.starts_with("0x") || last_label.bytes().all(|byte| byte.is_ascii_digit());
         let is_valid = port > 0
             && name.len() <= HOST_NAME_BYTES_MAX
             && name.split('.').all(is_dns_label)
