@@ -129,19 +129,26 @@ impl SecretKey {
     /// same.
     pub fn from_pem(text: &str) -> Result<SecretKey, PemError> {
         let text = text.trim();
-        let body = match (text.strip_prefix(PEM_BEGIN), text.split_once(PEM_END)) {
-            (Some(_), None) => return Err(PemError::CutOff),
-            (None, _) if text.is_empty() => return Err(PemError::CutOff),
-            (None, _) if !text.contains(PEM_BEGIN) => return Err(PemError::NoKey),
-            (Some(rest), Some((_, ""))) => rest.strip_suffix(PEM_END).unwrap_or(rest),
-            (None, _) | (Some(_), Some(_)) => return Err(PemError::Beside),
-        };
+        if text.is_empty() {
+            return Err(PemError::CutOff);
+        }
+        if !text.contains(PEM_BEGIN) {
+            return Err(PemError::NoKey);
+        }
+        let rest = text.strip_prefix(PEM_BEGIN).ok_or(PemError::Beside)?;
+        let (_, after_key) = text.split_once(PEM_END).ok_or(PemError::CutOff)?;
+        if !after_key.is_empty() {
+            return Err(PemError::Beside);
+        }
+
+        let body = rest.strip_suffix(PEM_END).unwrap_or(rest);
         let body: String = body.split_whitespace().collect();
-        let exact = format!("{PEM_BEGIN}\n{body}\n{PEM_END}\n");
-        let secret = ed25519_compact::SecretKey::from_pem(&exact).map_err(|_| PemError::Damaged)?;
+        let normalised = format!("{PEM_BEGIN}\n{body}\n{PEM_END}\n");
+        let secret =
+            ed25519_compact::SecretKey::from_pem(&normalised).map_err(|_| PemError::Damaged)?;
         let key = SecretKey::from_seed(*secret.seed());
         // The library also accepts a file whose public half does not belong to its secret half.
-        if key.to_pem() == exact { Ok(key) } else { Err(PemError::Damaged) }
+        if key.to_pem() == normalised { Ok(key) } else { Err(PemError::Damaged) }
     }
 
     /// Encodes the key as PKCS#8 PEM, with a trailing newline.

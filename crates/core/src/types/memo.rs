@@ -1,4 +1,4 @@
-//! A value that is computed again only when what it follows from has changed.
+//! A cache for one value, which is computed again only when its inputs have changed.
 
 use std::cell::RefCell;
 use std::rc::Rc;

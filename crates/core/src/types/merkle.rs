@@ -10,8 +10,8 @@
 //! ```
 //!
 //! The trees have the form of RFC 6962 §2.1: when the number of leaves is not a power of two, the
-//! left part has the largest power of two that is smaller. So a tree grows at its right end, and
-//! what is full never changes.
+//! left part has the largest power of two that is smaller. So a tree grows at its right end, and a
+//! *perfect* subtree, whose number of leaves is a power of two, never changes.
 //!
 //! Leaves are hashes that were made with a tag of their own, such as message ids. Inner nodes have
 //! the tag "node". So nobody can show an inner node and say that it is a leaf.
@@ -66,9 +66,12 @@ impl GrowingTree {
 
     /// Adds a leaf.
     pub fn push(&mut self, leaf: Hash) {
-        let joins = self.size.trailing_ones() as usize;
-        let joined = self.full.split_off(self.full.len().saturating_sub(joins));
-        self.full.push(joined.iter().rev().fold(leaf, |right, left| join(left, &right)));
+        // As with the carry in a binary addition, the leaf merges with one subtree for each
+        // trailing 1 of the size.
+        let merge_count = self.size.trailing_ones() as usize;
+        let merged_roots = self.full.split_off(self.full.len().saturating_sub(merge_count));
+        let new_root = merged_roots.iter().rev().fold(leaf, |right, left| join(left, &right));
+        self.full.push(new_root);
         self.size += 1;
     }
 

@@ -4,8 +4,8 @@
 //! point has small order, and `8·(R + k·A − s·B) = 0`, where `k` is the hash of `R`, `A` and the
 //! text. We make the same checks, and add the equations up with unpredictable weights. Because of
 //! the factor 8 the sum is zero only if each of them is, except with a chance of 2⁻¹²⁸
-//! (<https://eprint.iacr.org/2020/1244>). Without it a batch could accept what a single check
-//! refuses.
+//! (<https://eprint.iacr.org/2020/1244>). Without that factor a batch could accept what a single
+//! check refuses.
 //!
 //! The weights come from a hash of the whole batch, since the core has no random numbers.
 
@@ -22,14 +22,15 @@ use crate::types::hash::{Hash, Hasher, hash};
 
 /// The most signatures in one equation. More would gain little, and each needs 3 KiB meanwhile.
 pub(super) const BATCH_MAX: usize = 64;
-/// The most keys whose points are remembered: those of a full registry, and of some strangers.
-/// Members sign in turns, so with less room nearly no key would be found. Each takes 300 bytes.
+/// The most keys whose points are remembered: the keys of the largest registry, and of some
+/// strangers. Members sign in turns, so a smaller cache would nearly always miss. Each point takes
+/// 300 bytes.
 const KEY_POINTS_MAX: usize = 4_096 + 1_024;
 
 /// A number of 256 bits, with its high half first.
 type Wide = (u128, u128);
 
-/// 2²⁵⁵ − 19. The library would reduce a larger `y`.
+/// 2²⁵⁵ − 19. A `y` that is not below it is not canonical, but the library would reduce it.
 const PRIME: Wide = (u128::MAX >> 1, u128::MAX - 18);
 /// The `y` of the points of small order. To compare with them is quicker than to multiply by 8.
 const SMALL_ORDER_YS: [Wide; 5] = [

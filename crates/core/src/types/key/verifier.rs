@@ -73,9 +73,13 @@ impl Verifier {
         self.verify_claim(&Claim::new(key, purpose, network_id, parts, signature))
     }
 
-    /// Whether a signature is valid. Only ed25519-compact can say no.
+    /// Whether a signature is valid. If the quick check of `batch.rs` refuses it, ed25519-compact
+    /// decides.
     pub(crate) fn verify_claim(&self, claim: &Claim) -> bool {
-        if self.knows_claim(claim) || self.accept_batch(&[*claim]) {
+        if self.knows_claim(claim) {
+            return true;
+        }
+        if self.accept_batch(&[*claim]) {
             return true;
         }
         self.0.borrow_mut().checks += 1;
@@ -101,14 +105,14 @@ impl Verifier {
     }
 
     /// Checks signatures in batches before the caller asks about each. That changes no answer, but
-    /// makes them free unless a signature is wrong.
+    /// the later calls find the signatures in the cache, unless their batch had a wrong one.
     pub(crate) fn check_ahead(&self, claims: impl IntoIterator<Item = Claim>) {
         for batch in self.unknown(&mut claims.into_iter()).chunks(BATCH_MAX) {
             self.accept_batch(batch);
         }
     }
 
-    /// Those of the claims that are not remembered, each once.
+    /// The claims that are not in the cache, without duplicates.
     fn unknown(&self, claims: &mut dyn Iterator<Item = Claim>) -> Vec<Claim> {
         let mut seen: BTreeSet<Hash> = BTreeSet::new();
         claims
@@ -170,8 +174,8 @@ impl Verifier {
         signature
     }
 
-    /// Signs, and remembers the signature, so that it is not checked. A greeting is not even made
-    /// again: simulated nodes greet each other thousands of times with the same words.
+    /// Signs, and caches the signature as valid. In a simulation the signature of a `Hello` is also
+    /// reused, since simulated nodes greet each other thousands of times with the same words.
     pub fn sign(
         &self,
         key: &SecretKey,
@@ -201,25 +205,27 @@ impl Verifier {
     }
 
     fn cache_as_verified(&self, cache_key: Hash) {
-        let mut verified = self.0.borrow_mut();
-        if verified.verified_cache.insert(cache_key) {
-            verified.eviction_order.push_back(cache_key);
-            if verified.eviction_order.len() > verified.cache_capacity {
-                let oldest = verified.eviction_order.pop_front().expect("it is not empty");
-                verified.verified_cache.remove(&oldest);
+        let mut state = self.0.borrow_mut();
+        let is_new = state.verified_cache.insert(cache_key);
+        if is_new {
+            state.eviction_order.push_back(cache_key);
+            if state.eviction_order.len() > state.cache_capacity {
+                let oldest = state.eviction_order.pop_front().expect("it is not empty");
+                state.verified_cache.remove(&oldest);
             }
         }
-        debug_assert_eq!(verified.verified_cache.len(), verified.eviction_order.len());
+        debug_assert_eq!(state.verified_cache.len(), state.eviction_order.len());
     }
 
     /// Takes the signatures and secrets recorded so far, and turns recording on or off.
     pub fn take_key_results(&self, keep_recording: bool) -> Vec<KeyResult> {
-        let next = if keep_recording {
+        let new_recorder = if keep_recording {
             KeyOperationRecorder::Recording(Vec::new())
         } else {
             KeyOperationRecorder::Off
         };
-        match std::mem::replace(&mut self.0.borrow_mut().recorder, next) {
+        let old_recorder = std::mem::replace(&mut self.0.borrow_mut().recorder, new_recorder);
+        match old_recorder {
             KeyOperationRecorder::Recording(results) => results,
             KeyOperationRecorder::Off | KeyOperationRecorder::Playing(_) => Vec::new(),
         }

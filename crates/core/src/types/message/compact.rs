@@ -103,10 +103,10 @@ impl Positions {
         positions.sort_unstable();
         positions.dedup();
 
-        let mut next = 0;
+        let mut after_previous = 0;
         for position in &mut positions {
-            let skipped = *position - next;
-            next = position.saturating_add(1);
+            let skipped = *position - after_previous;
+            after_previous = position.saturating_add(1);
             *position = skipped;
         }
         Positions(positions)
@@ -119,9 +119,9 @@ impl Positions {
 
     /// The positions in ascending order. They end early if a peer has named impossible ones.
     pub fn iter(&self) -> impl Iterator<Item = u16> {
-        self.0.iter().scan(0_u16, |next, skipped| {
-            let position = next.checked_add(*skipped)?;
-            *next = position.checked_add(1)?;
+        self.0.iter().scan(0_u16, |after_previous, skipped| {
+            let position = after_previous.checked_add(*skipped)?;
+            *after_previous = position.checked_add(1)?;
             Some(position)
         })
     }

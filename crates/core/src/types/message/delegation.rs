@@ -58,7 +58,7 @@ impl DelegationCall {
 }
 
 impl DelegatedAlert {
-    /// The same for all readers, and in each request for this alert.
+    /// The alert's id, which is the same for all readers and in each request for this alert.
     pub fn id(&self, board: &PublicKey) -> Hash {
         hash("delegated alert", &[&board.0, &codec::encode(self)])
     }
