@@ -43,8 +43,8 @@ pub use rule_set::RuleSet;
 pub(crate) use trusted::RESTART_KEYS_MAX;
 pub use trusted::{LedgerReader, key_comments};
 
-/// The most that `depth` and `step` of the PoW ledger may be together. A node can take back twice
-/// as many blocks.
+/// The largest sum of the PoW ledger's `depth` and `step`. A node can take back twice as many
+/// blocks of the ledger.
 pub(crate) const LEDGER_DEPTH_PLUS_STEP_MAX: usize = 4096;
 /// The collateral of a network whose file names none, in coins. It is Bismuth's.
 pub(crate) const DEFAULT_COLLATERAL: u64 = 10_000;

@@ -2,8 +2,8 @@
 //! (`docs/protocol.md` §11).
 //!
 //! The kind comes first, and each kind has a limit. So a frame that is too long is refused before
-//! memory is reserved for its body. Kinds from 64 up may be unknown to a peer: a node skips those
-//! that it does not know.
+//! memory is reserved for its body. Later versions may add kinds from 64 up, so a node skips an
+//! unknown frame of such a kind.
 //!
 //! Each message has a kind of its own, except those in `frame/bundled.rs`.
 
@@ -50,8 +50,8 @@ pub enum FrameError {
     Body { kind: u8, error: CodecError },
 }
 
-/// The most bytes that the body of a kind may have. We do not know the limits of later kinds, and
-/// skip them up to the usual limit.
+/// The most bytes that the body of a kind may have. Kinds that later versions add are skipped, and
+/// have the limit of control frames.
 pub fn body_max(kind: u8) -> Result<usize, FrameError> {
     match kind {
         1..=6 | 8 | 9 | 11..=13 | 15 | 16 | 18..=20 | 22 | 24 | 26..=31 => {

@@ -1,4 +1,5 @@
-//! What a member tells its watchers beyond the request of §15.
+//! An owner's preferences for alerts. A member sends them to its watchers, in addition to its
+//! request to be watched (`docs/protocol.md` §15).
 
 use serde::{Deserialize, Serialize};
 
@@ -27,7 +28,8 @@ pub struct OwnerAlertSettings {
 }
 
 impl OwnerAlertSettings {
-    /// Among friends the board's name is left out, since alerts use the member's name.
+    /// The messages that tell a watcher these settings. Only a coin's network gets the board's name:
+    /// among friends, alerts use the member's name.
     pub fn to_messages(&self, is_coin: bool) -> Vec<PeerMessage> {
         let mut messages = vec![PeerMessage::Preferences(self.preferences.clone())];
         if is_coin {

@@ -53,7 +53,7 @@ impl Restart {
         self.missing_signatures_under(network.list_number(), network)
     }
 
-    /// Whether most of the network's present keys have signed while this list was in force.
+    /// Whether most of the present restart keys have signed under the trust list with this number.
     pub(crate) fn is_signed_under(&self, list: u32, network: &Network) -> bool {
         self.missing_signatures_under(list, network) == 0
     }

@@ -45,9 +45,9 @@ impl TrustSummary {
         }
     }
 
-    /// Whether both nodes take the same signatures under a restart.
+    /// Whether both nodes accept the same signatures on a restart.
     pub(crate) fn takes_restarts_of(&self, other: &TrustSummary) -> bool {
-        (self.number, self.restart_keys) == (other.number, other.restart_keys)
+        self.number == other.number && self.restart_keys == other.restart_keys
     }
 }
 

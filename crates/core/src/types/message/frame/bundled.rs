@@ -11,11 +11,11 @@ use crate::types::message::PeerMessage;
 use crate::types::message::compact::CompactMessage;
 use crate::types::message::trust::TrustMessage;
 
-// No list of verdicts begins like one of these.
+// Kind 113 also carries `LineVerdicts`, whose bytes never begin like these two markers.
 pub(super) const STARTING_OVER: &[u8] = b"starting over";
 const BOARD_NAME_PREFIX: &[u8] = b"board name:";
 
-// These bytes occur in no text, and so in no URL.
+// Kind 114 also carries the URL of `Mailbox`. These two bytes occur in no UTF-8 text.
 const COMPACT_PREFIX: u8 = 0xfe;
 const TRUST_PREFIX: u8 = 0xff;
 
