@@ -1,4 +1,7 @@
-//! The file of a network, in TOML: reading it, checking every bound, writing it.
+//! The TOML file of a network: reading it, checking every bound, writing it.
+//!
+//! A file without the table `[rules]` is of the *older form* (`genesis_rules.rs`). It has its
+//! profile and its trusted keys as comments, because earlier releases refuse unknown keys.
 
 use std::collections::BTreeSet;
 
@@ -244,26 +247,27 @@ impl Network {
 
     /// Encodes all that the network's nodes must share. Endpoints and checkpoints are left out.
     pub fn definition(&self) -> Vec<u8> {
-        let says_all = self.address_forms == AddressForms::All && !has_implied_address_forms(self);
+        let names_all_addresses =
+            self.address_forms == AddressForms::All && !has_implied_address_forms(self);
         if let Some(rules) = self.genesis_rules {
             let source = DefinedSource::WithRules {
                 source: self.source,
-                has_all_addresses: says_all,
+                has_all_addresses: names_all_addresses,
                 coins: self.collateral,
                 later_parameters: rules.defined_values(),
             };
             return encode_definition(self, source);
         }
-        let source = match (self.source, says_all) {
-            (Source::Members, _) => DefinedSource::Members,
-            (Source::Ledger, _) if self.collateral != DEFAULT_COLLATERAL => {
+        let source = match self.source {
+            Source::Members => DefinedSource::Members,
+            Source::Ledger if self.collateral != DEFAULT_COLLATERAL => {
                 DefinedSource::LedgerWithCollateral {
-                    has_all_addresses: says_all,
+                    has_all_addresses: names_all_addresses,
                     coins: self.collateral,
                 }
             }
-            (Source::Ledger, false) => DefinedSource::Ledger,
-            (Source::Ledger, true) => DefinedSource::LedgerWithAllAddresses,
+            Source::Ledger if names_all_addresses => DefinedSource::LedgerWithAllAddresses,
+            Source::Ledger => DefinedSource::Ledger,
         };
         encode_definition(self, source)
     }
@@ -441,7 +445,8 @@ pub fn is_name(name: &str) -> bool {
     is_plain && (1..=NETWORK_NAME_BYTES_MAX).contains(&name.len())
 }
 
-/// A file of the older form must stay readable for the members that have not updated.
+/// Refuses the newer keys in a file of the older form, which must stay readable for the members
+/// that have not updated.
 fn check_form(file: &NetworkFile) -> BoundsResult {
     if file.rules.is_some() {
         return Ok(());
@@ -556,7 +561,7 @@ fn check_listed_checkpoints(file: &NetworkFile) -> Result<(), NetworkError> {
     Ok(())
 }
 
-/// Whether no constant asks for more than a parameter allows.
+/// Checks that no constant asks for more than a parameter allows.
 fn check_constants(constants: &Constants, parameters: &Parameters) -> BoundsResult {
     if constants.messages_min > parameters.messages_max {
         return out_of_bounds_error("constants.messages_min", "more than messages_max");
@@ -584,8 +589,8 @@ fn check_ledger(file: &NetworkFile) -> BoundsResult {
     };
 
     let controller = &ledger.controller;
-    let hex = controller.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
-    if controller.len() != 56 || !hex {
+    let is_lower_hex = controller.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+    if controller.len() != 56 || !is_lower_hex {
         return out_of_bounds_error("ledger.controller", "expected 56 lower-case hex digits");
     }
     if !(1..=COLLATERAL_MAX).contains(&ledger.collateral()) {
@@ -760,7 +765,7 @@ fn deserialize_words<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<S
     let value = Value::deserialize(deserializer)?;
     let texts: Option<Vec<&str>> = match &value {
         Value::Array(list) => list.iter().map(Value::as_str).collect(),
-        one => one.as_str().map(|text| vec![text]),
+        single => single.as_str().map(|text| vec![text]),
     };
     let texts = texts.ok_or_else(|| Error::custom("expected a list of texts in quotes"))?;
     let words = texts.iter().flat_map(|text| text.split(',')).map(str::trim);

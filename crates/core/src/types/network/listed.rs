@@ -103,24 +103,25 @@ impl Listed {
     }
 }
 
-/// Checks an entry. `before` is the one before it in the file, `first` the first round of the
-/// network.
+/// Checks an entry. `previous` is the entry before it in the file, and `first_round` is the first
+/// round of the network.
 pub(crate) fn check_entry(
     entry: &Entry,
-    before: Option<&Entry>,
-    first: Round,
+    previous: Option<&Entry>,
+    first_round: Round,
     prefix: u8,
 ) -> BoundsResult {
-    if entry.index == SealIndex::GENESIS || before.is_some_and(|before| before.index >= entry.index)
+    if entry.index == SealIndex::GENESIS
+        || previous.is_some_and(|previous| previous.index >= entry.index)
     {
         return out_of_bounds_error("checkpoint.index", "from 1, ascending");
     }
-    if entry.round < first || before.is_some_and(|before| before.round >= entry.round) {
+    if entry.round < first_round || previous.is_some_and(|previous| previous.round >= entry.round) {
         return out_of_bounds_error("checkpoint.round", "from first_round, ascending");
     }
     // A block has at most two seals, a quick one and that of its round.
-    let is_low = entry.height.0 < entry.index.0.div_ceil(2);
-    if is_low || before.is_some_and(|before| before.height >= entry.height) {
+    let is_too_low = entry.height.0 < entry.index.0.div_ceil(2);
+    if is_too_low || previous.is_some_and(|previous| previous.height >= entry.height) {
         return out_of_bounds_error("checkpoint.height", "from half the index up, ascending");
     }
 

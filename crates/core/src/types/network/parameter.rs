@@ -113,8 +113,8 @@ impl Parameter {
         }
     }
 
-    /// The values that can be decided on a network with this many members, whose parameters are
-    /// these at present.
+    /// The values that members can decide on for this parameter, given the network's `present`
+    /// parameters and its number of members.
     pub fn range(
         self,
         present: &Parameters,
@@ -125,9 +125,10 @@ impl Parameter {
             Parameter::MessagesMax => {
                 // A single block must have room for the heartbeat and the ballot of every member.
                 // Then members can still decide when only one block in a round is forged.
-                let of_all = u32::try_from(2 * members).unwrap_or(u32::MAX);
-                let least = of_all.clamp(MESSAGE_LIMIT_FLOOR, MESSAGE_LIMIT_CEILING);
-                least.max(constants.messages_min).max(constants.senders_min)..=MESSAGE_LIMIT_CEILING
+                let needed = u32::try_from(2 * members).unwrap_or(u32::MAX);
+                let floor = needed.clamp(MESSAGE_LIMIT_FLOOR, MESSAGE_LIMIT_CEILING);
+                let lowest = floor.max(constants.messages_min).max(constants.senders_min);
+                lowest..=MESSAGE_LIMIT_CEILING
             }
             Parameter::ActivityRounds => 1..=present.voting_rounds,
             Parameter::VotingRounds => present.activity_rounds..=10_000,

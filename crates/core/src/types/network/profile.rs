@@ -1,5 +1,6 @@
-//! What a network is made for, and so with which values it begins. A network of the older form
-//! votes for them when it goes over to rules 2 (`docs/protocol/22-switch.md`).
+//! Profiles: what a network is made for, which decides the values that it begins with. If its file
+//! has no table `[rules]` (the *older form*), the members vote for these values when they upgrade
+//! to rules 2 (`docs/protocol/22-switch.md`).
 
 use super::{BEAT_ROUNDS, PACE_MS, PRIVATE, Parameter, Setting};
 use crate::types::clock::Clock;
@@ -73,11 +74,11 @@ impl Profile {
 
     /// The settings to vote for once rules 2 are in force. `pace_ms` comes last.
     pub(crate) fn settings_to_vote_for(self) -> Vec<Setting> {
-        let share = Parameter::RecordBytes.number();
+        let record_bytes = Parameter::RecordBytes.number();
         let values: &[(u16, u64)] = match self {
-            Profile::Friends => &[(PRIVATE, 1), (share, 1 << 20), (PACE_MS, 1_000)],
-            Profile::Programs => &[(PRIVATE, 1), (share, 64 << 20), (PACE_MS, 1)],
-            Profile::Devnet => &[(share, 64 << 20), (PACE_MS, 100)],
+            Profile::Friends => &[(PRIVATE, 1), (record_bytes, 1 << 20), (PACE_MS, 1_000)],
+            Profile::Programs => &[(PRIVATE, 1), (record_bytes, 64 << 20), (PACE_MS, 1)],
+            Profile::Devnet => &[(record_bytes, 64 << 20), (PACE_MS, 100)],
             Profile::Ledger => &[],
         };
         values.iter().map(|&(parameter, value)| Setting { parameter, value }).collect()

@@ -1,10 +1,11 @@
 //! The command with which holders register, on a coin whose wallet cannot send an operation and
 //! data as Bismuth's does. A node only shows it to its owner, and never runs it.
 //!
-//! Like the keys in `trusted.rs`, it is no part of the id, and a comment in the older form.
+//! The command is not part of the network's id. A network file without the table `[rules]` has it
+//! as a comment.
 //!
-//! A relative of Bitcoin needs no such command if the file names its [`Coin`]. That is no part of
-//! the id either, and only the new form has it.
+//! A relative of Bitcoin needs no such command if the file names its [`Coin`]. The coin is not part
+//! of the id either, and only a file with `[rules]` can name it.
 
 use super::trusted::labelled_comments;
 use super::{Network, NetworkError};
@@ -58,8 +59,8 @@ impl Network {
         Ok(())
     }
 
-    /// Takes the command from the text of a network file. A line that cannot be one stays an
-    /// ordinary comment, since older files may have such words.
+    /// Takes the command from the comments of a network file. A comment without a valid command is
+    /// ignored, since an older file may happen to have a note that begins with the label.
     pub(super) fn read_register_command(&mut self, text: &str) {
         if self.register_command.is_some() {
             return;

@@ -1,11 +1,11 @@
-//! What a trust list must take over from the lists with which it reunites the nodes.
+//! Merges the changes of rival trust lists into the next list.
 //!
-//! Two lists with one number divide the nodes, and the next list replaces both. If it only repeated
-//! the list of the node that drafts it, it would undo the other one, and so bring back a reader or a
-//! key that may be stolen.
+//! Two trust lists with the same number are *rivals*. They divide the nodes, until the next list
+//! replaces both. If the next list only repeated the list of the node that drafts it, it would undo
+//! the rival's changes, and so bring back a reader or a key that may be stolen.
 //!
-//! A rival that the present keys have not signed may be a thief's. So nothing that it adds is taken
-//! over, and the keepers may leave it aside altogether.
+//! A rival that most of the present restart keys have not signed may be a thief's. So nothing that
+//! it adds is taken over, and the keepers may also ignore its removals.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -36,7 +36,8 @@ impl RivalChanges {
         *self == RivalChanges::default()
     }
 
-    /// Makes these changes in a draft. With `may_leave_rival`, a rival of other keys does not count.
+    /// Makes these changes in a draft. With `may_leave_rival`, the removals of a rival that most of
+    /// the present keys have not signed are ignored.
     pub fn apply_to(&self, list: &mut TrustList, may_leave_rival: bool) {
         list.readers.retain(|reader| !self.removes(&reader.key, may_leave_rival));
         list.restart_keys.retain(|key| !self.removes(key, may_leave_rival));
@@ -113,7 +114,7 @@ impl RivalChanges {
     }
 
     fn removes(&self, key: &PublicKey, may_leave_rival: bool) -> bool {
-        self.removed.contains(key) || !may_leave_rival && self.removed_by_other_keys.contains(key)
+        self.removed.contains(key) || (!may_leave_rival && self.removed_by_other_keys.contains(key))
     }
 }
 

@@ -1,9 +1,10 @@
 //! Which rules hold on a network, and in what they differ.
 //!
-//! A new network has today's rules from its first block. A stored one may have older rules in two
-//! ways. Its members can upgrade from rules 1 to rules 2, and then make the switch (§22): the sealed
-//! state gives that as a [`RuleSet`]. And some rules were fixed for good by the form of its file,
-//! which the methods of [`Network`] below give.
+//! A new network has today's rules from its first block. An existing network may have older rules
+//! in two ways. Its members may not yet have upgraded from rules 1 to rules 2, or not have made the
+//! second upgrade, the *switch* (§22). The [`RuleSet`] of the sealed state says how far they are.
+//! Other rules are fixed for good by the network's file, and the methods of [`Network`] below
+//! answer for them.
 //!
 //! Only this file knows which version has brought which rule. Other code asks for the rule that it
 //! needs, and keeps no copy of the answer. The version itself matters only for voting on an upgrade.

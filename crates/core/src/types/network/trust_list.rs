@@ -19,7 +19,8 @@ use crate::types::key::{PublicKey, Purpose, SecretKey, Signature};
 pub(crate) const RESTARTS_MAX: usize = 128;
 /// The most trust lists that a node stores. A later change needs a new network file.
 pub(crate) const TRUST_LISTS_MAX: usize = 128;
-/// A list that reunites two lists of one number is signed by the keys of all three.
+/// The most signatures on a list. A list that replaces two rival lists is signed by its own keys
+/// and by the keys of both rivals.
 pub(crate) const SIGNATURES_MAX: usize = 3 * RESTART_KEYS_MAX;
 const MARK_LABEL: &str = "Trust list";
 
@@ -102,7 +103,7 @@ impl TrustList {
         }
     }
 
-    /// What the keys sign, and their keepers compare.
+    /// The hash that the restart keys sign, and that their keepers compare.
     pub fn id(&self) -> Hash {
         hash("trust-list", &[&codec::encode(self)])
     }
@@ -207,11 +208,12 @@ impl ListMark {
 
     /// The comment that stands for the mark in a file of the older form.
     pub(super) fn to_comment(&self) -> String {
-        let ids = [&self.digest].into_iter().chain(&self.restarts).map(Hash::to_string);
-        format!("# {MARK_LABEL}: {} {}\n", self.number, Vec::from_iter(ids).join(" "))
+        let mut ids = vec![self.digest.to_string()];
+        ids.extend(self.restarts.iter().map(Hash::to_string));
+        format!("# {MARK_LABEL}: {} {}\n", self.number, ids.join(" "))
     }
 
-    /// Finds that comment. One of another shape is somebody's note.
+    /// Finds the comment that `to_comment` writes. A comment of another shape is ignored as a note.
     pub(super) fn from_comments(text: &str) -> Option<ListMark> {
         labelled_comments(text, MARK_LABEL).find_map(|(_, value)| {
             let mut words = value.split_whitespace();
