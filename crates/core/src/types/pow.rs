@@ -202,12 +202,12 @@ pub fn units_of_decimal(text: &str) -> Option<i128> {
     }
 
     // How many of the digits are whole units. The rest only decides how to round.
-    let kept = i64::try_from(whole.len()).ok()? + exponent + DECIMALS;
+    let unit_digits = i64::try_from(whole.len()).ok()? + exponent + DECIMALS;
     let mut units: i128 = 0;
     let mut rounding_digit = 0;
     let mut rest_is_zero = true;
     for (at, digit) in digits.iter().map(|byte| i128::from(byte - b'0')).enumerate() {
-        let place = i64::try_from(at).ok()? - kept;
+        let place = i64::try_from(at).ok()? - unit_digits;
         match place {
             ..0 => units = units * 10 + digit,
             0 => rounding_digit = digit,
@@ -219,9 +219,9 @@ pub fn units_of_decimal(text: &str) -> Option<i128> {
     }
 
     // If the text ends before the last digit of the whole units, zeros stand for the missing ones.
-    let missing = kept - i64::try_from(digits.len()).ok()?;
-    if missing > 0 && units > 0 {
-        let scale = 10_i128.checked_pow(u32::try_from(missing).ok()?)?;
+    let missing_zeros = unit_digits - i64::try_from(digits.len()).ok()?;
+    if missing_zeros > 0 && units > 0 {
+        let scale = 10_i128.checked_pow(u32::try_from(missing_zeros).ok()?)?;
         units = units.checked_mul(scale)?;
     }
 

@@ -12,7 +12,10 @@ pub struct Rng([u64; 4]);
 impl Rng {
     /// Creates a generator from a seed.
     pub fn new(seed: &Hash) -> Rng {
-        Rng([0, 1, 2, 3].map(|index| seed.u64_at(index) | u64::from(index == 0)))
+        let mut state = [0, 1, 2, 3].map(|index| seed.u64_at(index));
+        // From a state of all zeros the generator would yield only zeros.
+        state[0] |= 1;
+        Rng(state)
     }
 
     /// Creates a generator that is seeded with the hash of a text.

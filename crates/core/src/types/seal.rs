@@ -88,7 +88,7 @@ fn voted_bytes(index: SealIndex, view: u32, step: Step, value: Option<Hash>) -> 
 
 /// Whether a bitmap of voters has this one: bit i % 8 of byte i / 8 is set for voter i.
 pub(crate) fn has_position(bitmap: &[u8], voter: u16) -> bool {
-    bitmap.get(usize::from(voter / 8)).is_some_and(|byte| byte >> (voter % 8) & 1 == 1)
+    bitmap.get(usize::from(voter / 8)).is_some_and(|byte| (byte >> (voter % 8)) & 1 == 1)
 }
 
 impl Vote {
@@ -123,8 +123,8 @@ impl Vote {
 impl Quorum {
     /// A quorum of these signatures, given with the positions of their voters in ascending order.
     pub fn new(checkpoint: Checkpoint, view: u32, votes: &[(u16, Signature)]) -> Quorum {
-        let bytes = votes.last().map_or(0, |(last, _)| usize::from(*last) / 8 + 1);
-        let mut voters = vec![0; bytes];
+        let byte_count = votes.last().map_or(0, |(highest, _)| usize::from(*highest) / 8 + 1);
+        let mut voters = vec![0; byte_count];
         for (position, _) in votes {
             voters[usize::from(*position) / 8] |= 1 << (position % 8);
         }

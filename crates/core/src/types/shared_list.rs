@@ -1,4 +1,4 @@
-//! A long list of which several states hold the same, such as the registry.
+//! A list that several states can share without copying it, such as the registry.
 
 use std::ops::{Deref, DerefMut};
 use std::rc::Rc;

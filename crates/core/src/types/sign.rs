@@ -234,9 +234,10 @@ impl SignState {
     /// The state with which the operator has the node listen for two rounds
     /// (`hypernode sign-state wait`).
     ///
-    /// Often another node has signed with this key before, and the operator has ended it. But what
-    /// it signed is still in the chain and in certificates. If it conflicts with our last block or
-    /// vote, this node would find the conflict at each start, and stop. So it goes past both.
+    /// Often another node has signed with this key before, and the operator has stopped that node.
+    /// But its signatures are still in the chain and in certificates. If one conflicts with our last
+    /// block or vote, this node would find the conflict at each start, and stop. So the new state
+    /// closes the positions of our last block and our last vote.
     pub fn waiting(&self) -> SignState {
         match self.protection {
             ProtectionState::Waiting => *self,
@@ -259,7 +260,7 @@ impl SignState {
     }
 
     /// Compares a signature with this state. Two votes that differ only in their lock are the same:
-    /// the lock is not signed. Of a closed slot it does not matter what was signed for it.
+    /// the lock is not signed. A block for a closed slot is `AlreadySigned`, whatever its hash.
     pub fn compare(&self, record: &SignRecord) -> Comparison {
         match record {
             SignRecord::Block(block) => self.compare_block(block),
@@ -291,12 +292,11 @@ impl SignState {
         }
     }
 
-    /// This state, with what the other one has signed added to it: whatever counts as signed in one
-    /// of them does so in the result.
+    /// Merges two states: whatever counts as signed in either of them does so in the result.
     ///
-    /// Of the two last blocks, and of the two last votes, the later one stays; where both have the
-    /// same position, that of this state. Of two locks in one instance the later one stays. The
-    /// protection state is that of this one.
+    /// The result has the later of the two last blocks, and the later of the two last votes. Where
+    /// the positions are equal, it has the record of `self`. Of two locks in one instance it has the
+    /// later one. The protection state is taken from `self`.
     pub(crate) fn merged(&self, other: &SignState) -> SignState {
         let block = match (self.block, other.block) {
             (Some(held), Some(new)) if new.position() <= held.position() => Some(held),

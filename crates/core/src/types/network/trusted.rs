@@ -2,8 +2,8 @@
 //! ledger who is registered (`docs/protocol.md` §25), and restart keys, which can name new voters
 //! when too many are gone (§2).
 //!
-//! Both are outside the definition, so a running network can add them and keep its id. A file of
-//! the older form has them as comments.
+//! Neither is part of the network's definition, so a running network can add them and keep its id.
+//! A file without the table `[rules]` has them as comments.
 
 use std::fmt;
 use std::str::FromStr;
@@ -178,8 +178,8 @@ fn check_list(keys: &[PublicKey], max: usize) -> Result<(), KeyListError> {
     Ok(())
 }
 
-/// The numbers of the lines that begin like a reader or a restart key, each with whether it has one.
-/// A line without anything like a key is somebody's note.
+/// Finds the comments that have the label of a reader or of a restart key. Yields the number of
+/// each line, and whether its value resembles a key. If it does not, the line is somebody's note.
 pub fn key_comments(text: &str) -> impl Iterator<Item = (usize, bool)> {
     let comments =
         labelled_comments(text, READER_LABEL).chain(labelled_comments(text, RESTART_KEY_LABEL));
@@ -207,8 +207,9 @@ fn normalize_label(label: &str) -> String {
     label.to_ascii_lowercase().replace([' ', '\t', '-', '_'], "")
 }
 
-/// Whether a text has a key that may be mistyped, cut short, written in groups, or an address. That
-/// must be an error, or two restart keys could silently become one.
+/// Whether a text seems meant as a key, even if it is mistyped, cut short, written in groups, or an
+/// address. Such a comment must be parsed and refused: if it were ignored as a note, a restart key
+/// would be dropped silently.
 fn resembles_key(text: &str) -> bool {
     let mut hex_digits = 0;
     for word in text.split(|character: char| !character.is_ascii_alphanumeric()) {

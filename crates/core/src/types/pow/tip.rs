@@ -10,8 +10,8 @@ use crate::types::clock::{DAY_MS, Timestamp, words};
 
 /// A ledger is stale when this many blocks should have come, and none has.
 const STALE_AFTER_BLOCKS: u64 = 20;
-/// How many usual pauses a block's date may lie before its arrival. For a median time, five are
-/// normal.
+/// By how many usual pauses between blocks the date of a block may lag behind its arrival. Where
+/// the date is a median time, as in Bitcoin, a lag of five is normal.
 const DATE_LAG_BLOCKS_MAX: u64 = 20;
 /// No ledger is stale before this age, since a PoW node needs time to restart.
 const STALE_AFTER_MIN_MS: u64 = 60_000;
@@ -37,8 +37,8 @@ impl LedgerTip {
         let mut pauses: Vec<u64> = times.windows(2).map(|pair| pair[0].since(pair[1])).collect();
         pauses.sort();
         let median = pauses.get(pauses.len().saturating_sub(1) / 2).copied().unwrap_or(0);
-        let longest = PAUSE_MEDIANS_MAX * median.clamp(1_000, DAY_MS);
-        let sum: u64 = pauses.iter().map(|pause| longest.min(*pause)).sum();
+        let pause_max = PAUSE_MEDIANS_MAX * median.clamp(1_000, DAY_MS);
+        let sum: u64 = pauses.iter().map(|pause| pause_max.min(*pause)).sum();
         let block_ms = sum / pauses.len().max(1) as u64;
         Some(LedgerTip { height, mined_at: *times.first()?, block_ms })
     }
