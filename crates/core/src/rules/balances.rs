@@ -77,9 +77,9 @@ impl EarlierBalances<'_> {
         let merged = std::iter::from_fn(move || {
             let heads = [now.peek(), grown.peek()].into_iter().flatten();
             let address = heads.map(|(address, _)| *address).min()?;
-            let now = take_units(&mut now, address);
-            let grown = take_units(&mut grown, address);
-            Some((address, now - grown))
+            let balance = take_units(&mut now, address);
+            let growth = take_units(&mut grown, address);
+            Some((address, balance - growth))
         });
         merged.filter(|(_, units)| *units != 0)
     }

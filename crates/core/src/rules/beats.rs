@@ -1,14 +1,16 @@
 //! Beats: the rounds in which an idle network forges (`docs/protocol/19-rules-2.md`).
 //!
-//! Only beats add weight to a chain, move the beacon, make a seal full, and count in the figures.
-//! Otherwise whoever wakes the quiet rounds would gain by it. Under rules 1 every round is a beat.
+//! The rounds between beats are *quiet*. Under rules 1 every round is a beat. Only beats add weight
+//! to a chain, move the beacon, make a seal full (§6), and count in the figures.
 //!
-//! Hostile jurors could forge the quiet rounds in private, and replace the beat. By causing seals,
-//! an attacker could pick the best of many plans. And it could wake rounds in which its victim is
-//! silent, and so take its vote.
+//! If quiet rounds counted too, whoever makes the network forge in them would gain by it. Hostile
+//! jurors could forge the quiet rounds in private, and replace the beat. By causing seals, an
+//! attacker could pick the best of many plans. And it could wake rounds in which its victim is
+//! silent, and so take the victim's vote.
 //!
-//! A proven header can name a seal that a node does not have yet, so its weights can be off by a
-//! constant. It therefore looks at each unknown tip, also a lighter one.
+//! A proven header can name a seal that a node does not have yet, so the weights that the node
+//! computes can be off by a constant. The node therefore looks at each unknown tip, also at a
+//! lighter one.
 
 use crate::rules::beacon::COMMITMENT_ROUNDS;
 use crate::rules::sealed::SealedState;
@@ -22,7 +24,8 @@ pub struct Beats {
     interval_rounds: u64,
 }
 
-/// The beat schedules of a block's round and of the round before. It may hold messages of both.
+/// The beat schedules of a block's round and of the round before. The block may hold messages of
+/// both rounds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BlockBeats {
     pub round: Round,
@@ -70,8 +73,8 @@ impl Beats {
         Round(round.0.checked_next_multiple_of(self.interval_rounds).unwrap_or(u64::MAX))
     }
 
-    /// The round in which the secret is due that a heartbeat of this round commits to. Outside
-    /// beats it commits to nothing.
+    /// A heartbeat of this round commits to a secret. Returns the round in which that secret is to be
+    /// revealed, or `None` outside beats, where a heartbeat commits to nothing.
     pub fn due_of(self, heartbeat: Round) -> Option<Round> {
         if !self.has(heartbeat) {
             return None;

@@ -83,13 +83,13 @@ pub struct Tally {
 /// Takes in a new ballot. It replaces the member's last one, but a vote that was on that one keeps
 /// its age.
 pub fn cast(ballots: &mut Ballots, member: PublicKey, round: Round, decisions: &[Decision]) {
-    let last = ballots.remove(&member).unwrap_or_default();
+    let previous_ballot = ballots.remove(&member).unwrap_or_default();
     if decisions.is_empty() {
         return;
     }
 
     let choices = decisions.iter().map(|decision| {
-        let old = last.iter().find(|choice| choice.decision == *decision);
+        let old = previous_ballot.iter().find(|choice| choice.decision == *decision);
         Choice { decision: *decision, since: old.map_or(round, |choice| choice.since) }
     });
     ballots.insert(member, choices.collect());
@@ -130,8 +130,8 @@ pub fn tally(
     open
 }
 
-/// Carries out the decision that a seal of this round makes, if any. `before` is what was decided
-/// up to now. Returns the same after the decision, and the ballots that still count. `voters` are
+/// Carries out the decisions that a seal of this round makes, if any. `before` is what was decided
+/// up to now. Returns what is decided afterwards, and the ballots that still count. `voters` are
 /// all who vote on this seal, whether they have signed it or not.
 pub fn decide(
     mut ballots: Ballots,
@@ -179,8 +179,8 @@ pub fn decide(
             !is_void && !decided.is_in_effect(&choice.decision)
         });
         let is_voter = voters.iter().any(|voter| voter.public_key == *member);
-        let is_there = is_voter || decided.is_registered(&network.address_of(member));
-        !choices.is_empty() && is_there && decided.may_vote_on_decisions(member, network)
+        let is_member = is_voter || decided.is_registered(&network.address_of(member));
+        !choices.is_empty() && is_member && decided.may_vote_on_decisions(member, network)
     });
     (decided, ballots)
 }

@@ -100,13 +100,13 @@ impl FigureCounter {
         weight_of: impl Fn(&Address) -> u64,
         members: impl Iterator<Item = Address>,
     ) -> Figures {
-        let mut all = self.clone();
-        all.end_round(network, weight_of);
+        let mut counter = self.clone();
+        counter.end_round(network, weight_of);
 
         let mut addresses: Vec<Address> = members.collect();
         addresses.sort_unstable();
-        let members = addresses.into_iter().map(|address| all.counted(address)).collect();
-        Figures { rounds: all.rounds_counted, members }
+        let members = addresses.into_iter().map(|address| counter.counted(address)).collect();
+        Figures { rounds: counter.rounds_counted, members }
     }
 
     fn end_round(&mut self, network: &Network, weight_of: impl Fn(&Address) -> u64) {

@@ -9,9 +9,10 @@
 //! heartbeat of a sender for each round, and so one guess. Other messages stay valid, so the rule
 //! never makes a block invalid.
 //!
-//! A program that holds keys and follows the chain still earns without voting. That is faulty
-//! weight, of which the network bears less than a third. Paying by certificates would pay only the
-//! quickest two thirds, and a rival can spoil tests and turns.
+//! A program that holds keys and follows the chain still earns without voting. It counts as faulty
+//! weight, of which the network tolerates less than a third. The alternatives are worse: paying for
+//! signatures in certificates would pay only the quickest two thirds, and paying for tests or
+//! forged blocks would let a rival spoil them.
 
 use crate::types::clock::SealIndex;
 use crate::types::hash::hash;

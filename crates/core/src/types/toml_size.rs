@@ -7,9 +7,10 @@
 use toml_parser::Source;
 use toml_parser::lexer::TokenKind;
 
-/// A network file of the largest size has fewer, even if it is nothing but lists of voters.
+/// The most tokens in a text. A network file of the largest size has fewer, even if it is nothing
+/// but lists of voters.
 const TOKENS_MAX: usize = 500_000;
-/// The same for tables and lists. Each part of a dotted name counts as one.
+/// The most tables and lists in a text. Each part of a dotted name counts as one.
 const TABLES_MAX: usize = 40_000;
 
 /// A text has far more values than any file that the program reads.

@@ -26,7 +26,7 @@ const fn pack_version(text: &str) -> u32 {
 
 /// A version as text, such as `0.10.300`.
 pub fn text(version: u32) -> String {
-    format!("{}.{}.{}", version >> 24, version >> 16 & 0xff, version & 0xffff)
+    format!("{}.{}.{}", version >> 24, (version >> 16) & 0xff, version & 0xffff)
 }
 
 #[cfg(test)]

@@ -55,8 +55,8 @@ impl Gap {
         self.after.unwrap_or_default() >= self.before
     }
 
-    /// Whether it is as long as a round, wherever that begins. Shorter gaps arise all the time
-    /// between the slots of a juror, and would push out those that matter.
+    /// Whether the gap is at least as long as a round. Shorter gaps arise all the time between the
+    /// slots of a juror, and would push the gaps that matter out of the list.
     fn spans_a_round(&self) -> bool {
         let (round, slot) = self.after.unwrap_or_default();
         (round.next(), slot) <= self.before
@@ -97,19 +97,19 @@ impl Gaps {
 
     /// The gaps that remain after a signature for a free slot.
     pub fn signed(&self, newest: Option<RoundSlot>, slot: RoundSlot) -> Gaps {
-        let mut left = Vec::new();
+        let mut remaining = Vec::new();
         for gap in self.unsigned_slot_ranges(newest) {
             if !gap.contains(slot) {
-                left.push(gap);
+                remaining.push(gap);
                 continue;
             }
             let below = Gap { before: slot, ..gap };
             if below.spans_a_round() {
-                left.push(below);
+                remaining.push(below);
             }
-            left.push(Gap { after: Some(slot), ..gap });
+            remaining.push(Gap { after: Some(slot), ..gap });
         }
-        Gaps::from_sorted(self.since, &left)
+        Gaps::from_sorted(self.since, &remaining)
     }
 
     /// The gaps of slots that are free in both states.
@@ -119,23 +119,23 @@ impl Gaps {
         other: &Gaps,
         newest_of_other: Option<RoundSlot>,
     ) -> Gaps {
-        let mut left = Vec::new();
-        for one in self.unsigned_slot_ranges(newest) {
-            for two in other.unsigned_slot_ranges(newest_of_other) {
-                left.push(Gap {
-                    after: one.after.max(two.after),
-                    before: one.before.min(two.before),
+        let mut overlaps = Vec::new();
+        for ours in self.unsigned_slot_ranges(newest) {
+            for theirs in other.unsigned_slot_ranges(newest_of_other) {
+                overlaps.push(Gap {
+                    after: ours.after.max(theirs.after),
+                    before: ours.before.min(theirs.before),
                 });
             }
         }
-        Gaps::from_sorted(self.since.max(other.since), &left)
+        Gaps::from_sorted(self.since.max(other.since), &overlaps)
     }
 
     /// The gaps that remain when all slots up to this one count as signed.
     pub fn closed(&self, until: RoundSlot) -> Gaps {
         let since = self.since.max(Some(until));
-        let left = self.list.map(|gap| Gap { after: gap.after.max(since), ..gap });
-        Gaps::from_sorted(since, &left)
+        let remaining = self.list.map(|gap| Gap { after: gap.after.max(since), ..gap });
+        Gaps::from_sorted(since, &remaining)
     }
 
     /// All free slots: the gaps, and what comes after the newest signature.
