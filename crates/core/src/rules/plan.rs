@@ -113,14 +113,14 @@ fn draw_jurors(state: &SealedState, round: Round, slots: usize) -> Vec<Address> 
 
     // With fewer tickets than slots everybody gets two tickets for one, or three, and so on: the
     // chances stay the same.
-    let times = (slots as u64).div_ceil(total).max(1);
+    let tickets_per_weight = (slots as u64).div_ceil(total).max(1);
     let mut prefix = Hasher::new("ticket");
     prefix.update(&state.beacon.0);
     prefix.update(&round.0.to_be_bytes());
 
     let mut tickets: Vec<(Hash, Address, u64)> = Vec::new();
     for (address, weight) in &ticket_holders {
-        for number in 0..weight * times {
+        for number in 0..weight * tickets_per_weight {
             let mut score = prefix.clone();
             score.update(&address.0);
             score.update(&number.to_be_bytes());
@@ -162,7 +162,7 @@ fn draw_tests(
     slot: Slot,
     forger: Option<&Address>,
 ) -> Vec<Test> {
-    let most = state.parameters.tests_per_slot as usize;
+    let tests_max = state.parameters.tests_per_slot as usize;
     let mut kinds = network.constants.test_kinds.clone();
     kinds.retain(|kind| *kind != TestKind::LedgerSample || network.source == Source::Ledger);
     let registry: Vec<&Registered> = state.all_registered().collect();
@@ -175,14 +175,14 @@ fn draw_tests(
     prefix.update(&state.beacon.0);
     prefix.update(&round.0.to_be_bytes());
     prefix.update(&u64::from(slot.0).to_be_bytes());
-    let mut taken = BTreeSet::new();
+    let mut taken_pairs = BTreeSet::new();
 
     // A draw that hits an unusable pair is wasted, so there are up to ten draws for each test. A
     // small network has fewer pairs than tests, and we stop as soon as all of them are taken.
-    let free = registry.iter().filter(|entry| Some(&entry.address) != forger).count();
-    let possible = most.min(free * free.saturating_sub(1));
-    for draw in 0..10 * most as u64 {
-        if tests.len() == possible {
+    let available = registry.iter().filter(|entry| Some(&entry.address) != forger).count();
+    let tests_wanted = tests_max.min(available * available.saturating_sub(1));
+    for draw in 0..10 * tests_max as u64 {
+        if tests.len() == tests_wanted {
             break;
         }
 
@@ -197,7 +197,7 @@ fn draw_tests(
         if tester == tested || is_busy {
             continue;
         }
-        let is_new_pair = taken.insert((tester, tested));
+        let is_new_pair = taken_pairs.insert((tester, tested));
         if is_new_pair {
             tests.push(Test { tester, tested, kind: *pick(&kinds, score.u64_at(2)) });
         }
@@ -258,9 +258,9 @@ pub fn is_on_dial_list(
     let rank = dial_ranking(state, plan, dialler);
     let rank_of_listed = rank(listed);
     let others = state.active().filter(|entry| entry.address != *dialler);
-    let before = others.filter(|entry| rank(&entry.address) < rank_of_listed);
-    let count = state.parameters.dial_count as usize;
-    before.take(count).count() < count
+    let ranked_ahead = others.filter(|entry| rank(&entry.address) < rank_of_listed);
+    let dial_count = state.parameters.dial_count as usize;
+    ranked_ahead.take(dial_count).count() < dial_count
 }
 
 /// The function that ranks members for the dial list of `dialler`: those with the lowest values are
@@ -381,10 +381,10 @@ impl Plans {
     pub fn of(&self, anchor: &Anchor, round: Round) -> Rc<Plan> {
         let mut cache = self.cache.borrow_mut();
         cache.lru_counter += 1;
-        let lookups = cache.lru_counter;
+        let call_number = cache.lru_counter;
         let key = (anchor.seal, round);
-        if let Some((last, plan)) = cache.plans.get_mut(&key) {
-            *last = lookups;
+        if let Some((last_used, plan)) = cache.plans.get_mut(&key) {
+            *last_used = call_number;
             return plan.clone();
         }
 
@@ -392,12 +392,12 @@ impl Plans {
         if cache.plans.len() >= CACHED_PLANS_MAX {
             // The plan of the present round is used at every event, so it stays while old rounds
             // are being fetched.
-            let oldest = cache.plans.iter().min_by_key(|(_, (last, _))| *last);
+            let oldest = cache.plans.iter().min_by_key(|(_, (last_used, _))| *last_used);
             if let Some((&oldest_key, _)) = oldest {
                 cache.plans.remove(&oldest_key);
             }
         }
-        cache.plans.insert(key, (lookups, plan.clone()));
+        cache.plans.insert(key, (call_number, plan.clone()));
         debug_assert!(cache.plans.len() <= CACHED_PLANS_MAX);
         plan
     }

@@ -11,15 +11,15 @@
 //! ```
 //!
 //! **Why not every seal.** Voters change, and each seal says who signs the next. A proof with all
-//! seals since the founding would grow for ever. So seals are left out as long as voters with more
-//! than a third of the weight of the last one have signed the next one, too: at least one of them
-//! is honest, if at most a third is not, and an honest voter signs only what its network has agreed
-//! on. Tendermint's light clients do the same ("skipping verification"); but here trust does not
-//! expire.
+//! seals since the founding would grow for ever. So a proof may skip from a trusted seal to a later
+//! one, if the later seal's signers have more than a third of the weight of the trusted seal's
+//! voters. If at most a third is faulty, one of these signers is honest, and an honest voter signs
+//! only what its network has agreed on. Tendermint's light clients do the same ("skipping
+//! verification"); but here trust does not expire.
 //!
-//! **What the time is worth.** It is that of the block, and so it is as its forger says. A forger
-//! can date a block back into a slot that was empty, if no other block has come since, for example
-//! while all members were switched off.
+//! **What the time is worth.** A record has the time of its block, which the forger has chosen. A
+//! forger can date a block back into a slot that was empty, if no other block has come since, for
+//! example while all members were switched off.
 //!
 //! **What a proof is worth.** It is as good as the keys from which it starts. When voters were gone
 //! for good, their network has gone on from a checkpoint that brought new ones (§2). Then a proof
@@ -71,8 +71,8 @@ pub struct Proof {
     pub writer: Option<Membership>,
     /// The Merkle path from the block to the history root of the proof's last seal.
     pub in_history: Inclusion,
-    /// Seals that lead from there to one that covers the block, ascending. Empty if the listed
-    /// checkpoint is the last seal itself.
+    /// The seals that lead from `root` to a seal that covers the block, ascending. Empty if the
+    /// listed checkpoint is the last seal itself.
     pub seals: Vec<SignedSeal>,
 }
 
@@ -90,8 +90,8 @@ pub struct Membership {
 pub struct Root {
     /// The definition of the network (§2), with its founders.
     pub network: Vec<u8>,
-    /// If voters were gone for good: the newest listed checkpoint that brings others, and these.
-    /// They count instead of the founders.
+    /// The newest listed checkpoint that brings new voters, with these voters. They count instead of
+    /// the founders. `None` if no checkpoint has replaced the voters.
     pub listed: Option<(Checkpoint, Vec<Voter>)>,
 }
 

@@ -3,10 +3,10 @@
 //!
 //! One third and two thirds are always counted by weight, not by heads.
 //!
-//! Voters propose in turns, in an order that is drawn anew for each cycle. A draw per view could
-//! pick an absent voter repeatedly. With a fixed order, hostile voters could choose adjacent keys.
-//! With one order per seal and an even number of voters, each would get only even or only odd
-//! views.
+//! Voters propose in turns. In a *cycle* of views each voter has one turn, and the order is drawn
+//! anew for each cycle. The simpler ways fail: a draw for each view could pick an absent voter
+//! repeatedly. With a fixed order, hostile voters could choose adjacent keys. With one order per
+//! seal and an even number of voters, each would get only even or only odd views.
 
 use crate::types::checkpoint::{REGISTRY_MAX, Voter, voters_digest};
 use crate::types::clock::SealIndex;
@@ -135,22 +135,22 @@ impl Electorate {
         Ok(())
     }
 
-    /// Goes on verifying the signatures of a quorum, of which `done` are known to be valid, as long
-    /// as `left` allows it. False when some are still to be verified.
+    /// Goes on verifying the signatures of a quorum. The first `verified` are known to be valid, and
+    /// at most `budget` more are checked; both counters are updated. Returns whether all are verified.
     pub(crate) fn verify_within_budget(
         &self,
         quorum: &Quorum,
         step: Step,
-        done: &mut usize,
-        left: &mut usize,
+        verified: &mut usize,
+        budget: &mut usize,
         network: &Network,
         verifier: &Verifier,
     ) -> Result<bool, QuorumError> {
-        let mut votes = self.votes(quorum, step).skip(*done);
+        let mut votes = self.votes(quorum, step).skip(*verified);
         let batch: Vec<Claim> =
-            votes.by_ref().take(*left).map(|vote| vote.claim(network)).collect();
-        *left -= batch.len();
-        *done += batch.len();
+            votes.by_ref().take(*budget).map(|vote| vote.claim(network)).collect();
+        *budget -= batch.len();
+        *verified += batch.len();
         if !verifier.verify_all(batch) {
             return Err(QuorumError::Signature);
         }

@@ -5,8 +5,8 @@
 //! read strictly: there is one way to write an IP, a port or an address, and anything else is
 //! refused with a code.
 //!
-//! Nothing proves the IP, and members find each other by their peer records. So on a network of
-//! the new form it is only a hint, which may be missing, repeated or IPv6.
+//! Nothing proves the IP, and members find each other by their peer records. So on a network whose
+//! file has the table `[rules]`, the IP is only a hint, which may be missing, repeated or IPv6.
 //!
 //! Whether the registry accepts the registration is another question, answered in
 //! `crates/core/src/rules/registry.rs`.

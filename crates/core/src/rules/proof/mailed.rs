@@ -2,7 +2,7 @@
 //!
 //! These break long lines, quote them, and put a greeting around them. So a proof is read as words:
 //! its title, then the names of its parts, each followed by hex digits in any number of pieces.
-//! Nothing is believed for being found: the proof is checked afterwards.
+//! Reading so loosely is safe, because the proof is checked afterwards.
 
 use super::{PROOF_HEADER_LINE, Proof, ProofError};
 use crate::types::text::mailed_words;
