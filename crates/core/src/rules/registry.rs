@@ -59,7 +59,8 @@ pub struct Registry {
     collateral_units: i128,
     /// The text of each `Bis1` address ever registered. Former members may still be owed rewards.
     address_texts: BTreeMap<PowAddress, String>,
-    /// The same for the outpoints and scripts of Bitcoin's relatives (`types/pow/coin.rs`).
+    /// The text of each outpoint and script ever registered, on Bitcoin's relatives
+    /// (`types/pow/coin.rs`).
     preimages: BTreeMap<PowAddress, String>,
     balances: Balances,
     /// The registered members. `owners` has exactly one entry for each of them.
@@ -122,8 +123,8 @@ impl Scope {
 
     /// Whether a row may register or remove anybody. Rows below the first height may not, nor may
     /// mirror rows, whose heights are negative.
-    fn includes(&self, order: &RegistryRequest) -> bool {
-        u64::try_from(order.height).is_ok_and(|height| height >= self.first_height)
+    fn includes(&self, request: &RegistryRequest) -> bool {
+        u64::try_from(request.height).is_ok_and(|height| height >= self.first_height)
     }
 }
 
@@ -238,7 +239,7 @@ impl Registry {
         self.balances.iter()
     }
 
-    /// The balances before the newest blocks, whose changes these are.
+    /// The balances as they were before the newest blocks. `newest` yields the changes of those blocks.
     pub(crate) fn balances_before<'a>(
         &self,
         newest: impl Iterator<Item = &'a Undo>,
@@ -313,13 +314,13 @@ impl Registry {
         }
         undo.balance_deltas = touched;
 
-        for order in block.rows.iter().filter_map(|row| row.order.as_deref()) {
-            if !self.scope.includes(order) {
+        for request in block.rows.iter().filter_map(|row| row.order.as_deref()) {
+            if !self.scope.includes(request) {
                 continue;
             }
-            let result = match order.kind {
-                RegistryRequestKind::Register => self.register(order, block.height),
-                RegistryRequestKind::Unregister => self.unregister(order),
+            let result = match request.kind {
+                RegistryRequestKind::Register => self.register(request, block.height),
+                RegistryRequestKind::Unregister => self.unregister(request),
             };
             match result {
                 Ok(change) => {
@@ -334,8 +335,8 @@ impl Registry {
 
     /// The rows of a block for which `apply` returns a verdict, in the same order.
     pub fn orders<'a>(&'a self, block: &'a PowBlock) -> impl Iterator<Item = &'a RegistryRequest> {
-        let orders = block.rows.iter().filter_map(|row| row.order.as_deref());
-        orders.filter(|order| self.scope.includes(order))
+        let requests = block.rows.iter().filter_map(|row| row.order.as_deref());
+        requests.filter(|request| self.scope.includes(request))
     }
 
     /// Takes back the last block applied.
@@ -354,22 +355,23 @@ impl Registry {
     /// Reads a row that registers a masternode, by the rules of this registry's network.
     pub(crate) fn read_registration(
         &self,
-        order: &RegistryRequest,
+        request: &RegistryRequest,
     ) -> Result<Registration, Verdict> {
-        Registration::read_by_rule(order, &self.scope.terms, self.address_forms, self.ip_rule)
+        Registration::read_by_rule(request, &self.scope.terms, self.address_forms, self.ip_rule)
     }
 
-    fn register(&mut self, order: &RegistryRequest, height: u64) -> Result<Change, Verdict> {
-        let registration = self.read_registration(order)?;
+    fn register(&mut self, request: &RegistryRequest, height: u64) -> Result<Change, Verdict> {
+        let registration = self.read_registration(request)?;
         let weight = self.judge(&registration)?;
         let Registration { owner, endpoint, address, reward } = registration;
 
-        for text in Registration::address_texts(order) {
+        for text in Registration::address_texts(request) {
             self.remember_address_text(text);
         }
-        // On the older form, our answers must equal those of readers that know no preimages.
+        // Preimages are kept only if the network's file has `[rules]`. On other networks our answers
+        // must equal those of readers that know no preimages.
         if self.ip_rule == IpRule::Hint {
-            for option in order.data.split(',') {
+            for option in request.data.split(',') {
                 if let Some(hashed) = hash_preimage(option)
                     && (hashed == owner || hashed == reward)
                 {
@@ -392,9 +394,9 @@ impl Registry {
         Ok(Change::Added(entry))
     }
 
-    fn unregister(&mut self, order: &RegistryRequest) -> Result<Change, Verdict> {
-        let removal = Removal::read_by_rule(order, self.ip_rule)?;
-        let sender = self.address_forms.read(&order.sender);
+    fn unregister(&mut self, request: &RegistryRequest) -> Result<Change, Verdict> {
+        let removal = Removal::read_by_rule(request, self.ip_rule)?;
+        let sender = self.address_forms.read(&request.sender);
 
         // The controller may remove the node that it names. Anybody else may remove only their own.
         let is_by_controller = sender == Some(self.scope.controller);

@@ -42,8 +42,8 @@ impl RegistryCutoff {
     /// written by other software, so a block may lack such a transaction: it has no time then, and
     /// is skipped.
     pub fn observe(&mut self, height: u64, mined_at: Option<Timestamp>) {
-        let (Some(start), Some(mined_at)) = (self.cutoff_time, mined_at) else { return };
-        if mined_at <= start {
+        let (Some(cutoff_time), Some(mined_at)) = (self.cutoff_time, mined_at) else { return };
+        if mined_at <= cutoff_time {
             self.last_height_before_cutoff = height;
         } else {
             self.is_settled = true;
@@ -64,9 +64,9 @@ impl RegistryCutoff {
 
     /// The cut-off height: `depth` blocks below the last one mined in time, rounded down to a
     /// multiple of `step`. 0 means that no block counts.
-    pub fn height(&self, values: &LedgerRules) -> u64 {
-        let step = values.step.max(1);
-        self.last_height_before_cutoff.saturating_sub(values.depth) / step * step
+    pub fn height(&self, rules: &LedgerRules) -> u64 {
+        let step = rules.step.max(1);
+        self.last_height_before_cutoff.saturating_sub(rules.depth) / step * step
     }
 }
 

@@ -242,9 +242,9 @@ impl SealedState {
         numbers.find(|number| *number >= network.parameters_known)
     }
 
-    /// The number of a parameter that this version does not know, if more than a third of the
-    /// voters' weight votes for such ones. Fewer may all be hostile, and must not be able to tell
-    /// every owner to update.
+    /// The highest unknown parameter that a member votes for, if voters with more than a third of
+    /// the weight vote for parameters that this version does not know. Fewer voters may all be
+    /// hostile, and must not be able to tell every owner to update.
     pub fn unknown_parameter_wanted(&self, network: &Network) -> Option<u16> {
         let mut wanted: Vec<(PublicKey, u16)> = Vec::new();
         for ballot in &self.ballots {

@@ -35,8 +35,8 @@
 //! (`crates/core/src/blocks/chain/sealed.rs`). The state that decides whether the *next block* is valid,
 //! and that moves back and forth with the chain, is in `crates/core/src/rules/state.rs`.
 //!
-//! Tickets go by full seals too, or a fifth of the members could silence gossip and soon own every
-//! slot.
+//! Tickets are lost by full seals too, and not by hours. Otherwise a fifth of the members could
+//! silence gossip and soon own every slot.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -286,10 +286,10 @@ impl SealedStateBuilder {
             registered.retain(|entry| decided.is_registered(&entry.address));
         }
 
-        let values = &before.parameters;
-        let full_seals = self.recent_full_seal_rounds(values.voting_rounds as usize);
-        let heard_since = start_of_last_full_seals(&full_seals, values.voting_rounds);
-        let active_since = start_of_last_full_seals(&full_seals, values.activity_rounds);
+        let parameters = &before.parameters;
+        let full_seals = self.recent_full_seal_rounds(parameters.voting_rounds as usize);
+        let heard_since = start_of_last_full_seals(&full_seals, parameters.voting_rounds);
+        let active_since = start_of_last_full_seals(&full_seals, parameters.activity_rounds);
         let mut heard = self.last_heard_by_member(network);
         heard.retain(|_, entry| entry.last_round >= heard_since);
 
@@ -304,14 +304,15 @@ impl SealedStateBuilder {
         let leaving = self.leaving_voters(network, &registered, &voters);
 
         // Keep only the commitments, statements and offences that later blocks are checked against.
-        let next = self.last_block_round.next();
-        let commitments = self.commitments.iter().filter(|((due, _), _)| *due >= next);
+        let next_round = self.last_block_round.next();
+        let commitments =
+            self.commitments.iter().filter(|((due_round, _), _)| *due_round >= next_round);
         let statements = self
             .included_message_keys
             .iter()
             .filter(|statement| statement.round >= self.last_block_round);
         let offences = self.offences.iter().filter(|offence| {
-            is_within_evidence_age(&offence.kind, next, &self.last_referenced_seal)
+            is_within_evidence_age(&offence.kind, next_round, &self.last_referenced_seal)
         });
         let ballots = ballots.into_iter().map(|(member, choices)| Ballot { member, choices });
 
@@ -439,15 +440,18 @@ impl SealedStateBuilder {
     /// beats after the round of the sealed block.
     fn penalties(&self, network: &Network) -> Vec<Penalty> {
         let before = &self.previous_seal.state;
-        let old =
+        let in_force =
             before.penalties.iter().filter(|penalty| penalty.last_round > self.last_block_round);
-        let mut last: BTreeMap<Address, Round> =
-            old.map(|penalty| (penalty.address, penalty.last_round)).collect();
+        let mut last_rounds: BTreeMap<Address, Round> =
+            in_force.map(|penalty| (penalty.address, penalty.last_round)).collect();
 
         let span = EVIDENCE_AGE_MAX * Beats::of(before, network).rounds();
         let until = Round(self.last_block_round.0.saturating_add(span));
-        last.extend(self.offenders.iter().map(|key| (network.address_of(key), until)));
-        last.into_iter().map(|(address, last_round)| Penalty { address, last_round }).collect()
+        last_rounds.extend(self.offenders.iter().map(|key| (network.address_of(key), until)));
+        last_rounds
+            .into_iter()
+            .map(|(address, last_round)| Penalty { address, last_round })
+            .collect()
     }
 }
 
@@ -473,7 +477,8 @@ fn weight_lookup(anchor: &Anchor, network: &Network) -> impl Fn(&Address) -> u64
     }
 }
 
-/// Several states are held for hours, and each of their long lists may have room for twice as many.
+/// Frees the spare capacity of a state's long lists, which may be as large as their content.
+/// Several states are held for hours.
 fn without_spare_room(mut state: SealedState) -> SealedState {
     state.heard.shrink_to_fit();
     state.commitments.shrink_to_fit();
