@@ -236,9 +236,9 @@ impl ChainState {
 
         // When `beat_rounds` has changed, two heartbeats of a member can commit for the same round.
         // The later one counts.
-        let made: BTreeMap<_, _> =
+        let new_commitments: BTreeMap<_, _> =
             messages.iter().filter_map(|message| commitment_of(message, &beats)).collect();
-        for (key, commitment) in made {
+        for (key, commitment) in new_commitments {
             if let Some(replaced) = self.commitments.insert(key, commitment) {
                 undo.commitments.push(Commitment::from((key, replaced)));
             }
@@ -363,7 +363,9 @@ pub(super) fn commitment_of(
 /// Whether an offence is recent enough to be proven in a block of this round that names this seal.
 pub(crate) fn is_within_evidence_age(offence: &OffenceKind, round: Round, seal: &SealRef) -> bool {
     match offence {
-        OffenceKind::Blocks { round: of } => round.0 <= of.0.saturating_add(EVIDENCE_AGE_MAX),
+        OffenceKind::Blocks { round: offence_round } => {
+            round.0 <= offence_round.0.saturating_add(EVIDENCE_AGE_MAX)
+        }
         OffenceKind::Votes { index } => seal.index < index.plus(EVIDENCE_AGE_MAX),
     }
 }

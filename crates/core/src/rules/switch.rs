@@ -1,6 +1,5 @@
-//! The switch: the one decision with which a network takes on proposers' blocks, the
-//! journal and the prices of calls
-//! (`docs/protocol/22-switch.md`).
+//! The switch: the one decision with which a network takes on proposers' blocks, the journal and
+//! the prices of calls (`docs/protocol/22-switch.md`).
 //!
 //! Calls in blocks above the switch run by new rules, and older calls keep their results. So every
 //! node must know the height of the switch, also one that has jumped over it. The seal that decides

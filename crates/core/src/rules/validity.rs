@@ -99,8 +99,8 @@ impl Parent {
     /// from the next round on. Otherwise the jurors would change in the middle of a round, and a
     /// forger could choose those after it by naming the newer seal or not.
     pub fn anchor_of(&self, round: Round) -> SealRef {
-        let earlier = self.at.is_none_or(|(of, _)| of < round);
-        if earlier { self.seal } else { self.anchor }
+        let is_before_round = self.at.is_none_or(|(own_round, _)| own_round < round);
+        if is_before_round { self.seal } else { self.anchor }
     }
 }
 
@@ -136,7 +136,8 @@ impl Rules<'_> {
 
         let anchor = self.anchor(&parent.anchor_of(header.round))?;
         // A proposer's block may have any forger. The voters check who may forge it (§24).
-        if !(header.is_further() && anchor.state.proposers_forge()) {
+        let is_proposers_block = header.is_further() && anchor.state.proposers_forge();
+        if !is_proposers_block {
             self.check_juror(header, parent, &anchor)?;
         }
 
@@ -162,9 +163,8 @@ impl Rules<'_> {
         anchor: &Rc<Anchor>,
     ) -> Result<(), Refusal> {
         let shares_slot = parent.at == Some((header.round, header.slot));
-        if (shares_slot || !self.network.clock.is_forging(header.slot))
-            && anchor.state.min_block_interval_ms().is_none()
-        {
+        let needs_pace = shares_slot || !self.network.clock.is_forging(header.slot);
+        if needs_pace && anchor.state.min_block_interval_ms().is_none() {
             return Err(Refusal::Slot);
         }
         if header.is_further()
@@ -322,8 +322,8 @@ impl Rules<'_> {
         Ok(())
     }
 
-    /// Checks the signatures in a message's evidence, if it has any. Call it before that of the
-    /// message is checked: when the verifier remembers a message, it then remembers these, too.
+    /// Checks the signatures in a message's evidence, if it has any. Call this before checking the
+    /// message's own signature: then a message in the verifier's cache has its evidence there, too.
     pub(crate) fn check_evidence_signatures(&self, message: &Tx) -> Result<(), Refusal> {
         if let Body::Equivocation(evidence) = &message.body
             && !evidence.is_signed(self.network, self.verifier)
@@ -414,11 +414,11 @@ impl Rules<'_> {
         // Evidence about rounds or seals to come is refused: an offender could sign any number of
         // such blocks or votes today, and fill the chain with them. The seal right after the one
         // that the block names is allowed, because the voters may be voting on it already.
-        let to_come = match kind {
+        let is_in_future = match kind {
             OffenceKind::Blocks { round } => round > block.round,
             OffenceKind::Votes { index } => index > block.seal.index.next(),
         };
-        if to_come {
+        if is_in_future {
             return Err(Refusal::TooEarly);
         }
         if !is_within_evidence_age(&kind, block.round, &block.seal) {
@@ -447,8 +447,9 @@ impl Rules<'_> {
         }
         check_size(messages)?;
         let senders: BTreeSet<_> = messages.iter().map(|message| message.sender).collect();
-        let few = messages.len() < constants.messages_min as usize;
-        if few || senders.len() < constants.senders_min as usize {
+        if messages.len() < constants.messages_min as usize
+            || senders.len() < constants.senders_min as usize
+        {
             return Err(Refusal::TooFew);
         }
         Ok(())

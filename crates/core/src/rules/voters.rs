@@ -9,9 +9,10 @@
 //! B and D can seal. Without this rule only A, B and C would be voters. A and B are too few, and D
 //! could not help them, because only a seal could make it a voter again.
 //!
-//! The old voters must not go on for ever, though. Those who were dropped or have sold will switch
-//! their nodes off, and one candidate of weight 3 needs seven others before it can be spared. So
-//! they are released without a spare voter, too.
+//! The old voters must not go on for ever, though. Those who were dropped or have sold their
+//! collateral will switch their nodes off, and one candidate of weight 3 needs seven others before
+//! it can be spared. So such voters are *released*: they lose their votes even if the remaining
+//! voters can spare nobody.
 //!
 //! Why not cap the weight of the heavy candidate: the light ones would get more votes than they
 //! have stake.
@@ -96,8 +97,9 @@ impl<'a> Election<'a> {
         self.registered.binary_search_by(|entry| entry.address.cmp(&address)).is_ok()
     }
 
-    /// Voters among whom nobody has sold or has long been away, if some of the old ones have. Those
-    /// who stay go on alone if they can, since a heavy newcomer could stop the seals by itself.
+    /// The next voters, if some old ones have sold their collateral or have long been away. Those who
+    /// stay go on alone if they can, since a heavy newcomer could stop the seals by itself.
+    /// Otherwise the candidates take over. `None` if nobody has gone, or neither group can go on.
     fn without_gone(&self, old: &[Voter]) -> Option<Vec<Voter>> {
         let staying = self.staying(old);
         if staying.len() == old.len() {
@@ -147,8 +149,10 @@ pub(crate) fn missing_weight(
     if network.releases_without_a_spare()
         && election.staying(&state.voters).len() < state.voters.len()
     {
-        let members = VOTERS_AFTER_RELEASE_MIN.saturating_sub(election.candidates.len()) as u64;
-        missing = missing.min(members.max(election.weight_missing_without(0)));
+        let missing_members =
+            VOTERS_AFTER_RELEASE_MIN.saturating_sub(election.candidates.len()) as u64;
+        let missing_for_release = missing_members.max(election.weight_missing_without(0));
+        missing = missing.min(missing_for_release);
     }
     (missing > 0).then_some(missing)
 }

@@ -99,11 +99,12 @@ fn encoded_len(message: &Tx) -> u64 {
     codec::encode(message).len() as u64
 }
 
-fn subtract(of: &mut BTreeMap<PublicKey, u64>, member: &PublicKey, amount: u64) {
-    if let Some(value) = of.get_mut(member) {
-        *value = value.saturating_sub(amount);
-        if *value == 0 {
-            of.remove(member);
+/// Subtracts from a member's count, and removes the entry when it reaches zero.
+fn subtract(counts: &mut BTreeMap<PublicKey, u64>, member: &PublicKey, amount: u64) {
+    if let Some(count) = counts.get_mut(member) {
+        *count = count.saturating_sub(amount);
+        if *count == 0 {
+            counts.remove(member);
         }
     }
 }
