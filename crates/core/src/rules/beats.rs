@@ -73,8 +73,8 @@ impl Beats {
         Round(round.0.checked_next_multiple_of(self.interval_rounds).unwrap_or(u64::MAX))
     }
 
-    /// A heartbeat of this round commits to a secret. Returns the round in which that secret is to be
-    /// revealed, or `None` outside beats, where a heartbeat commits to nothing.
+    /// A heartbeat of this round commits to a secret. Returns the round in which that secret is to
+    /// be revealed, or `None` outside beats, where a heartbeat commits to nothing.
     pub fn due_of(self, heartbeat: Round) -> Option<Round> {
         if !self.has(heartbeat) {
             return None;

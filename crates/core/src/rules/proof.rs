@@ -90,8 +90,8 @@ pub struct Membership {
 pub struct Root {
     /// The definition of the network (§2), with its founders.
     pub network: Vec<u8>,
-    /// The newest listed checkpoint that brings new voters, with these voters. They count instead of
-    /// the founders. `None` if no checkpoint has replaced the voters.
+    /// The newest listed checkpoint that brings new voters, with these voters. They count instead
+    /// of the founders. `None` if no checkpoint has replaced the voters.
     pub listed: Option<(Checkpoint, Vec<Voter>)>,
 }
 

@@ -135,8 +135,9 @@ impl Electorate {
         Ok(())
     }
 
-    /// Goes on verifying the signatures of a quorum. The first `verified` are known to be valid, and
-    /// at most `budget` more are checked; both counters are updated. Returns whether all are verified.
+    /// Goes on verifying the signatures of a quorum. The first `verified` are known to be valid,
+    /// and at most `budget` more are checked; both counters are updated. Returns whether all are
+    /// verified.
     pub(crate) fn verify_within_budget(
         &self,
         quorum: &Quorum,

@@ -239,7 +239,8 @@ impl Registry {
         self.balances.iter()
     }
 
-    /// The balances as they were before the newest blocks. `newest` yields the changes of those blocks.
+    /// The balances as they were before the newest blocks. `newest` yields the changes of those
+    /// blocks.
     pub(crate) fn balances_before<'a>(
         &self,
         newest: impl Iterator<Item = &'a Undo>,
@@ -368,8 +369,8 @@ impl Registry {
         for text in Registration::address_texts(request) {
             self.remember_address_text(text);
         }
-        // Preimages are kept only if the network's file has `[rules]`. On other networks our answers
-        // must equal those of readers that know no preimages.
+        // Preimages are kept only if the network's file has `[rules]`. On other networks our
+        // answers must equal those of readers that know no preimages.
         if self.ip_rule == IpRule::Hint {
             for option in request.data.split(',') {
                 if let Some(hashed) = hash_preimage(option)

@@ -97,8 +97,8 @@ impl<'a> Election<'a> {
         self.registered.binary_search_by(|entry| entry.address.cmp(&address)).is_ok()
     }
 
-    /// The next voters, if some old ones have sold their collateral or have long been away. Those who
-    /// stay go on alone if they can, since a heavy newcomer could stop the seals by itself.
+    /// The next voters, if some old ones have sold their collateral or have long been away. Those
+    /// who stay go on alone if they can, since a heavy newcomer could stop the seals by itself.
     /// Otherwise the candidates take over. `None` if nobody has gone, or neither group can go on.
     fn without_gone(&self, old: &[Voter]) -> Option<Vec<Voter>> {
         let staying = self.staying(old);

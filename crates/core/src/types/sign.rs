@@ -235,9 +235,9 @@ impl SignState {
     /// (`hypernode sign-state wait`).
     ///
     /// Often another node has signed with this key before, and the operator has stopped that node.
-    /// But its signatures are still in the chain and in certificates. If one conflicts with our last
-    /// block or vote, this node would find the conflict at each start, and stop. So the new state
-    /// closes the positions of our last block and our last vote.
+    /// But its signatures are still in the chain and in certificates. If one conflicts with our
+    /// last block or vote, this node would find the conflict at each start, and stop. So the new
+    /// state closes the positions of our last block and our last vote.
     pub fn waiting(&self) -> SignState {
         match self.protection {
             ProtectionState::Waiting => *self,
@@ -295,8 +295,8 @@ impl SignState {
     /// Merges two states: whatever counts as signed in either of them does so in the result.
     ///
     /// The result has the later of the two last blocks, and the later of the two last votes. Where
-    /// the positions are equal, it has the record of `self`. Of two locks in one instance it has the
-    /// later one. The protection state is taken from `self`.
+    /// the positions are equal, it has the record of `self`. Of two locks in one instance it has
+    /// the later one. The protection state is taken from `self`.
     pub(crate) fn merged(&self, other: &SignState) -> SignState {
         let block = match (self.block, other.block) {
             (Some(held), Some(new)) if new.position() <= held.position() => Some(held),

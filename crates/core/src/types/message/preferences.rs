@@ -28,8 +28,8 @@ pub struct OwnerAlertSettings {
 }
 
 impl OwnerAlertSettings {
-    /// The messages that tell a watcher these settings. Only a coin's network gets the board's name:
-    /// among friends, alerts use the member's name.
+    /// The messages that tell a watcher these settings. Only a coin's network gets the board's
+    /// name: among friends, alerts use the member's name.
     pub fn to_messages(&self, is_coin: bool) -> Vec<PeerMessage> {
         let mut messages = vec![PeerMessage::Preferences(self.preferences.clone())];
         if is_coin {

@@ -95,8 +95,8 @@ impl Coin {
         segwit::encode(*prefix, version, program).ok()
     }
 
-    /// Reads an address or an outpoint as a wallet writes it, and returns the hash that a registry's
-    /// entry holds for it.
+    /// Reads an address or an outpoint as a wallet writes it, and returns the hash that a
+    /// registry's entry holds for it.
     pub fn read(&self, text: &str) -> Option<PowAddress> {
         if let Some(outpoint) = hash_outpoint(text) {
             return Some(outpoint);
