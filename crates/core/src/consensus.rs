@@ -78,8 +78,9 @@ pub use verification_queue::VERIFICATION_QUEUE_BYTES;
 use verification_queue::{ConsensusItem, SignatureCheck, VerificationQueue};
 pub(crate) use votes::HeldVotes;
 
-/// Among this many voters, votes are asked for (`vote_polling.rs`), and each may wait for
-/// `BATCH_WAIT_MS` to be verified with others. That is little beside the hop that it has just made.
+/// With at least this many voters, a node polls its peers for votes (`vote_polling.rs`), and a vote
+/// may wait for `BATCH_WAIT_MS` to be verified in a batch. The wait is short compared with the
+/// network hop that the vote has just made.
 const VOTERS_FOR_BATCHES_MIN: usize = 64;
 const BATCH_WAIT_MS: u64 = 10;
 
@@ -91,7 +92,7 @@ pub(crate) struct VoterInputs<'a> {
     pub certificates: &'a Certificates,
     /// Whether we may sign: the clock is trusted, signing is not blocked, and no update is needed.
     pub may_sign: bool,
-    /// Of how many members the mempool holds records that wait for a block.
+    /// How many members have records in the mempool that wait for a block.
     pub waiting_writers: usize,
     /// Whether proposers forge (§24), our tip is final, and the next block could take a record.
     pub has_record_for_proposer: bool,
@@ -257,10 +258,10 @@ impl Consensus {
     ) -> Option<(Point, Option<PublicKey>)> {
         let open = self.open.as_ref()?;
         if let Some(proposal) = open.proposal() {
-            let is_late = proposal.vote.view >= FIRST_SINGLE_BLOCK_VIEW
+            let is_late_view = proposal.vote.view >= FIRST_SINGLE_BLOCK_VIEW
                 && chain.rule_set().late_views_seal_one_block();
             let is_step = proposal.checkpoint.height == chain.seals().adopted().height.next()
-                && (is_late || chain.proposers_forge_at(now.wall));
+                && (is_late_view || chain.proposers_forge_at(now.wall));
             if is_step {
                 return Some((proposal.checkpoint.point(), Some(proposal.vote.voter)));
             }
@@ -480,15 +481,15 @@ impl Consensus {
         self.open = Some(open);
     }
 
-    /// The instances whose messages we keep until they open: with quick seals the two after the
-    /// certified seal, apart from the one that is open.
+    /// The instances whose messages we buffer until they open. With quick seals, these are the two
+    /// instances after the certified seal, except for an open one. Otherwise there are none.
     fn indices_to_buffer(&self, chain: &Chain) -> Range<SealIndex> {
         if !chain.seals().uses_quick_seals() {
             return Range::default();
         }
-        let next = chain.certified_index() + 1;
-        let first = if self.open.is_some() { next + 1 } else { next };
-        first..next + 2
+        let next_index = chain.certified_index() + 1;
+        let first_buffered = if self.open.is_some() { next_index + 1 } else { next_index };
+        first_buffered..next_index + 2
     }
 
     /// Handles the messages that were buffered for later instances as if they had just arrived.
@@ -514,10 +515,10 @@ impl Consensus {
         }
 
         // A search from the table's start would step over each deleted row that the journal holds.
-        let first = tables::index_key(self.quorums_deleted_below.min(up_to));
-        let last = tables::index_key(up_to);
-        while let Some((key, _)) = db.next(Table::Prepared, &first)
-            && key <= last
+        let first_key = tables::index_key(self.quorums_deleted_below.min(up_to));
+        let last_key = tables::index_key(up_to);
+        while let Some((key, _)) = db.next(Table::Prepared, &first_key)
+            && key <= last_key
         {
             db.delete(Table::Prepared, key);
         }

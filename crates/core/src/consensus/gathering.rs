@@ -1,9 +1,10 @@
 //! Lets members that keep writing share a block (`docs/protocol.md` §10).
 //!
-//! A member's clients write again a moment after their seal. If the next instance began at once,
-//! that would always be too late for it. The members would then take turns, and each would pay for
-//! a whole seal with its signatures and flushes. A lone writer never waits, nor do two writes that
-//! overlap by chance.
+//! A member's clients often write again a moment after their records are sealed. If the next
+//! instance began at once, these writes would always miss it. The members would then take turns,
+//! and each would pay for a whole seal with its signatures and flushes. So an instance waits
+//! briefly for as many writers as both of the last two instances had. A lone writer never waits,
+//! nor do two writes that overlap by chance.
 
 use crate::types::clock::Monotonic;
 

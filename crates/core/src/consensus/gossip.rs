@@ -1,11 +1,11 @@
 //! Chooses the peers to which we forward votes, and when we ask for missing ones (§10).
 //!
-//! A voter sends its vote to all its peers. If each of them did the same, everybody would get it
-//! from every peer. So they forward it to a few random peers. That leaves out some nodes for each
-//! vote, and those request it without waiting for a time-out.
+//! A voter sends its vote to all its peers. If each of them forwarded it to all of theirs, every
+//! node would get it from every peer. So they forward it to a few random peers. A node that is
+//! left out by chance requests the vote without waiting for a time-out.
 //!
-//! A node that is connected with all voters passes votes on only to peers that have lately asked it
-//! for some: the others get them first hand.
+//! A node that is connected with all voters forwards votes only to peers that have lately asked it
+//! for votes. The other peers get them straight from the voters.
 
 use crate::contract::event::PeerId;
 use crate::types::clock::{Monotonic, SealIndex};
@@ -43,7 +43,7 @@ impl VoteGossip {
         }
     }
 
-    /// Picks those of these members to which we forward a vote.
+    /// Picks at most `FANOUT` of these members at random, to forward a vote to them.
     pub(crate) fn pick_recipients(&mut self, mut others: Vec<PeerId>) -> Vec<PeerId> {
         while others.len() > FANOUT {
             others.swap_remove(self.rng.index(others.len()));
@@ -51,8 +51,8 @@ impl VoteGossip {
         others
     }
 
-    /// Keeps at most `room` of the items, from a drawn place on. If everybody got the same votes
-    /// each time, these might weigh too little to bring anybody forward.
+    /// Keeps at most `room` of the items, beginning at a random position. If every answer held the
+    /// same votes, their weight might be too small to let any node advance.
     pub(crate) fn pick_some<T>(&mut self, items: &mut Vec<T>, room: usize) {
         if items.len() > room {
             let start = self.rng.index(items.len());
@@ -85,8 +85,7 @@ impl VoteGossip {
     /// Picks the next peer to ask for votes, and doubles the delay of the next request. Once that
     /// reaches `base_timeout_ms`, requests go out only when our votes are resent.
     ///
-    /// The `members` are asked in turn. If there are `relays`, every second turn goes to one of
-    /// those.
+    /// The `members` are asked in turn. If there are `relays`, every second turn goes to a relay.
     pub(crate) fn next_peer_to_ask(
         &mut self,
         members: &[PeerId],
@@ -99,12 +98,13 @@ impl VoteGossip {
         }
 
         self.was_relays_turn = !self.was_relays_turn && !relays.is_empty();
-        let (peers, last) = if self.was_relays_turn {
+        let (peers, last_asked) = if self.was_relays_turn {
             (relays, &mut self.last_relay)
         } else {
             (members, &mut self.last_member)
         };
-        *last = peers.iter().find(|peer| Some(**peer) > *last).or(peers.first()).copied();
-        *last
+        let following = peers.iter().find(|peer| Some(**peer) > *last_asked);
+        *last_asked = following.or(peers.first()).copied();
+        *last_asked
     }
 }

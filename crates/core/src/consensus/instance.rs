@@ -272,8 +272,8 @@ impl Instance {
             Input::TimeOut { view, step } => return Some(RuleCondition::TimeOut(view, step)),
             Input::Candidate { view, value } => {
                 if self.state.view == Some(view) {
-                    self.state.value_to_propose =
-                        Some(value.or(self.state.value_to_propose.flatten()));
+                    let known_value = self.state.value_to_propose.flatten();
+                    self.state.value_to_propose = Some(value.or(known_value));
                 }
             }
             Input::Proposal { vote, prepared, verdict } => {

@@ -1,16 +1,16 @@
 //! Finds the voters that run but do not vote, so that the margin before a standstill leaves them
 //! out. No rule depends on this.
 //!
-//! Certificates cannot tell, since they hold only the quickest two thirds, and late votes are not
-//! forwarded. But a voter sends its own votes to all its peers, and these change with each round.
-//! So a seal counts against a voter only if we were connected with it.
+//! Certificates do not show who is mute, since they hold only the quickest two thirds of the votes,
+//! and late votes are not forwarded. But a voter sends its own votes to all its peers, which change
+//! with each round. So a seal counts against a voter only if we were connected with that voter.
 
 use std::collections::BTreeMap;
 
 use crate::types::checkpoint::Voter;
 use crate::types::key::PublicKey;
 
-/// A voter is mute after this many seals since its last vote. The first is the one it voted on.
+/// A voter is mute after this many seals since its last vote, including the seal that it voted on.
 const SEALS_UNTIL_MUTE: u8 = 4;
 
 /// Counts for each voter the seals at which it was connected, since we last saw a vote of it.
@@ -25,7 +25,7 @@ impl MuteVoters {
         self.seals_since_vote.get(voter).is_some_and(|seals| *seals >= SEALS_UNTIL_MUTE)
     }
 
-    /// Sorted by key.
+    /// The mute voters, sorted by key.
     pub(crate) fn list(&self) -> Vec<PublicKey> {
         self.seals_since_vote.keys().filter(|voter| self.contains(voter)).copied().collect()
     }

@@ -120,7 +120,8 @@ pub(crate) struct OpenInstance {
     gossip: VoteGossip,
     /// Set if there are so many voters that votes are asked for, and not passed on.
     polling: Option<VotePolling>,
-    /// Stays empty among few voters, where everything is sent again.
+    /// What each peer has been sent. Stays empty among few voters, where a peer is sent the
+    /// proposal and the quorum again with every answer.
     served: BTreeMap<PeerId, Served>,
 }
 
@@ -234,7 +235,11 @@ impl OpenInstance {
         match checked.item {
             ConsensusItem::Vote(vote) => {
                 let Some(indexed) = IndexedVote::of(&vote, &self.electorate) else { return };
-                if self.instance.holds(&indexed) || !self.admit(ctx.now.mono, &indexed) {
+                if self.instance.holds(&indexed) {
+                    return;
+                }
+                let is_admitted = self.admit(ctx.now.mono, &indexed);
+                if !is_admitted {
                     return;
                 }
                 self.feed_input(ctx.now, Input::Vote(indexed), outcomes);
@@ -266,8 +271,11 @@ impl OpenInstance {
         outcomes: &mut Vec<ConsensusOutcome>,
     ) {
         let Some(indexed) = IndexedVote::of(&proposal.vote, &self.electorate) else { return };
-        if !self.is_new_proposal(&proposal)
-            || !self.admit(ctx.now.mono, &indexed)
+        if !self.is_new_proposal(&proposal) {
+            return;
+        }
+        let is_admitted = self.admit(ctx.now.mono, &indexed);
+        if !is_admitted
             || self.proposer(inputs.chain.network(), indexed.view) != Some(indexed.voter)
         {
             return;

@@ -48,7 +48,8 @@ impl OutgoingVotes {
         !self.unsigned.is_empty()
     }
 
-    /// This can hold in the commit step too, since the others' votes move the algorithm on.
+    /// Whether a prepare of ours waits to be signed. It may still wait in the commit step, since
+    /// the votes of others move the algorithm on.
     pub(crate) fn has_unsigned_prepare(&self) -> bool {
         self.unsigned.iter().any(|vote| vote.record.step == Step::Prepare)
     }

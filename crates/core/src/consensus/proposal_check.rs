@@ -124,8 +124,8 @@ impl VerdictCacheKey {
         }
     }
 
-    /// Returns a copy that takes into account whether another block is needed. That one must stand
-    /// on a final block.
+    /// Returns a copy that takes into account whether a new block is needed. Such a block must
+    /// stand on a final block, so a tip that is not final has to be sealed first.
     pub(crate) fn with_need_for_block(self, is_needed: bool, chain: &Chain) -> VerdictCacheKey {
         let is_tip_in_the_way =
             is_needed && chain.seals().uses_quick_seals() && !chain.is_tip_final();
@@ -235,7 +235,7 @@ impl ProposalCheck {
         }
 
         let mut state = chain.state_with(point, renewed.map(|registry| registry.as_slice()), db)?;
-        // Those who have read the registry keep it anyway, so the state needs no copy of its own.
+        // The ledger's readers keep the registry anyway, so the state shares their copy.
         if let Some(shared) = renewed
             && state.registry == **shared
         {

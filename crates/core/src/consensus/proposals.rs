@@ -1,7 +1,8 @@
 //! The proposals of one instance, and what we think of them (`docs/protocol.md` §10).
 //!
-//! A proposer may sign as many proposals as it likes. We keep two for a view, those of the last
-//! `PAST_VIEWS_KEPT` views, and of the views to come one for each proposer.
+//! A proposer may sign as many proposals as it likes, so we cannot keep them all. We keep at most
+//! two for each of the last `PAST_VIEWS_KEPT` views. Of the views to come, we keep only one view
+//! for each proposer.
 
 use std::collections::BTreeMap;
 

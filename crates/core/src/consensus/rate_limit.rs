@@ -2,8 +2,8 @@
 //!
 //! A node passes on every new vote. If one voter signed votes for view 1, view 2, view 3 and so on,
 //! all nodes would be busy with passing them on, and there is no last view. So a voter may go on to
-//! another later view only after a pause, and what comes earlier is dropped. An honest voter loses
-//! nothing by that, because it repeats its votes.
+//! another later view only after a pause, and its votes that arrive before then are dropped. An
+//! honest voter loses nothing by that, because it repeats its votes.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,9 @@
 //! Answers a peer that asks for the votes that it lacks (`docs/protocol.md` §10).
 //!
 //! Among many voters a board gets its votes from a few peers, so it decides a moment after them. If
-//! these stopped answering, it would have to fetch the whole seal although it holds most of the
-//! signatures. So they go on answering from the certificate, and the board waits a little for that.
+//! those peers stopped answering once they had decided, the board would have to fetch the whole
+//! seal, although it holds most of the signatures. So they go on answering with the commits of
+//! their certificate, and the board waits a little for these answers.
 
 use std::collections::BTreeMap;
 
@@ -32,23 +33,24 @@ pub(crate) struct VoteRequest<'a> {
 }
 
 impl Consensus {
-    /// Sends a peer as many of the votes that it lacks as fit into one message. `last` is our
+    /// Sends a peer as many of the votes that it lacks as fit into one message. `certified` is our
     /// newest certified seal.
     pub(crate) fn serve_votes(
         &mut self,
         ctx: &mut EventContext,
         request: &VoteRequest,
-        last: &Checkpoint,
+        certified: &Checkpoint,
     ) {
         if self.open.as_ref().is_some_and(|open| open.index == request.index) {
-            let is_packed = request.takes_packed && request.index == last.index + 1;
-            self.serve_open_instance(ctx, request, is_packed.then(|| VotersTag::of(&last.voters)));
-        } else if request.index == last.index && request.takes_packed {
+            let is_packed = request.takes_packed && request.index == certified.index + 1;
+            let voters = is_packed.then(|| VotersTag::of(&certified.voters));
+            self.serve_open_instance(ctx, request, voters);
+        } else if request.index == certified.index && request.takes_packed {
             self.serve_certificate(ctx, request);
         }
     }
 
-    /// A peer that answers from its certificate shows the seal with this index.
+    /// Notes that a peer has the seal with this index, and so can send us the commits that we lack.
     pub(crate) fn on_peer_decided(&mut self, now: Monotonic, index: SealIndex) {
         if let Some(open) = &mut self.open
             && open.index == index
@@ -63,9 +65,9 @@ impl Consensus {
         self.open.as_ref()?.awaits_commits_until().filter(|until| now < *until)
     }
 
-    /// The peer also gets the proposal of its view, and our highest prepare quorum if that is of
-    /// another view, because the votes do not show it. With a tag of the voters, the votes are
-    /// packed.
+    /// Sends a peer the votes of the open instance that it lacks, packed if `voters` is given. The
+    /// peer also gets the proposal of its view, and our highest prepare quorum if that is of
+    /// another view, because the votes do not show it.
     fn serve_open_instance(
         &mut self,
         ctx: &mut EventContext,

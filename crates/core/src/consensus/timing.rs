@@ -86,8 +86,8 @@ impl SealTiming {
         first_view_ms.saturating_mul(2_u64.saturating_pow(view)).min(full_ms)
     }
 
-    /// From when on a waiting record may start the instance that opens now: when the pace allows
-    /// another block, and an awaited juror has had its chance.
+    /// Notes that an instance opens, and returns the time from which a waiting record may start it:
+    /// when the pace allows another block, and an awaited juror has had its chance.
     pub(crate) fn begin_instance(
         &mut self,
         now: Monotonic,

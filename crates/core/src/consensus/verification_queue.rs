@@ -100,7 +100,9 @@ impl CheckedItem {
 impl VerificationQueue {
     /// Queues an item, or drops it if the queue or the peer's share of it is full.
     pub(crate) fn push(&mut self, from: PeerId, item: ConsensusItem) {
-        if self.has_room(from) && (!item.has_quorum() || self.has_room_for_quorum(from)) {
+        let has_room =
+            self.has_room(from) && (!item.has_quorum() || self.has_room_for_quorum(from));
+        if has_room {
             self.waiting.push_back(QueuedItem { from, item, verified_signatures: 0 });
         }
     }

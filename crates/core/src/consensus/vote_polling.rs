@@ -26,7 +26,8 @@ pub(super) struct VotePolling {
     /// The peer whose answer we await, and when we asked it.
     asked: Option<(PeerId, Monotonic)>,
     requests_without_news: u32,
-    /// Set once a peer has shown that it has decided. Until then we ask for its commits.
+    /// Set once a peer has shown that it has decided. Until this time we ask for the commits that
+    /// we lack, instead of fetching the seal.
     awaits_commits_until: Option<Monotonic>,
 }
 
@@ -73,7 +74,8 @@ impl VotePolling {
         }
     }
 
-    /// We have asked a peer, whose answer may take `answer_ms`. It is `None` if none is connected.
+    /// Notes that we have asked a peer, whose answer may take `answer_ms`. `peer` is `None` if no
+    /// peer was there to ask.
     pub(super) fn on_asked(&mut self, now: Monotonic, peer: Option<PeerId>, answer_ms: u64) {
         let doublings = self.requests_without_news.saturating_sub(PATIENT_REQUESTS).min(20);
         let pause_ms = (self.pause_min_ms + answer_ms) << doublings;

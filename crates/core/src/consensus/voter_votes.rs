@@ -132,8 +132,8 @@ impl VoterVotes {
             return votes.get(step);
         }
         if step == Step::Commit
-            && let Some((last, value, signature)) = self.last_commit
-            && last == view
+            && let Some((commit_view, value, signature)) = self.last_commit
+            && commit_view == view
         {
             return Some((Some(value), signature));
         }
@@ -269,14 +269,16 @@ impl VoterVotes {
             self.previous = None;
         }
 
-        let left = std::mem::take(&mut self.current);
-        if let Some((_, value, signature)) = self.last_commit.take_if(|(last, ..)| *last == view) {
+        let votes_before = std::mem::take(&mut self.current);
+        let commit_of_view = self.last_commit.take_if(|(commit_view, ..)| *commit_view == view);
+        if let Some((_, value, signature)) = commit_of_view {
             self.store_current(Step::Commit, (Some(value), signature));
         }
         if let Some(before) = before {
-            self.update_last_commit(before, left.commit);
+            self.update_last_commit(before, votes_before.commit);
         }
-        if let Some((later, votes)) = self.future.take_if(|(later, _)| *later <= view) {
+        let reached_future = self.future.take_if(|(later, _)| *later <= view);
+        if let Some((later, votes)) = reached_future {
             if later == view {
                 self.current = *votes;
             } else {

@@ -4,9 +4,10 @@
 //! could change nothing is dropped before that. Votes of later views are limited as well, before
 //! and after their signatures are verified (`rate_limit.rs`).
 //!
-//! We drop what we already hold, further votes of a voter whose second vote was relayed, and with a
-//! pace the prepares beyond a quorum. Of other views than the present one we take only what
-//! `voter_votes.rs` keeps, and the first vote that shows that a voter is present.
+//! We drop a vote that we already hold, and further conflicting votes of a voter that we have caught
+//! signing twice. Where proposers forge, we also drop the prepares beyond a quorum. A vote of
+//! another view than the present one is taken only if `voter_votes.rs` would keep it, or if it is
+//! the first sign that its voter has reached that view.
 
 use super::OpenInstance;
 use crate::consensus::voter_votes::IndexedVote;
@@ -112,8 +113,8 @@ impl OpenInstance {
     }
 }
 
-/// Whether the vote of a proposal is for its checkpoint, and so is its prepare quorum, which must
-/// be of an earlier view.
+/// Whether the parts of a proposal belong together. Its vote must propose its checkpoint. A prepare
+/// quorum, if it has one, must be for that checkpoint and of an earlier view.
 fn is_consistent(proposal: &Proposal) -> bool {
     let Proposal { vote, checkpoint, prepared } = proposal;
     let proposes_checkpoint = vote.step == Step::Propose

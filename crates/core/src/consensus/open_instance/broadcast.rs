@@ -223,8 +223,8 @@ impl OpenInstance {
         tables::parse::<Quorum>(&bytes).map(|quorum| quorum.view)
     }
 
-    /// Passes a new vote on to a few members. Among many voters, those who will ask for it get it
-    /// only if it comes straight from its voter. That spreads it, and shows a voter that signs
+    /// Passes a new vote on to a few members. Where nodes poll for votes, we pass it on only if it
+    /// came straight from its voter. That one hop spreads the vote, and exposes a voter that signs
     /// twice.
     pub(super) fn pass_on_vote(
         &mut self,

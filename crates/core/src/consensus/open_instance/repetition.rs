@@ -27,7 +27,7 @@ impl OpenInstance {
         self.resend_sparingly(ctx, peers.clone(), peers);
     }
 
-    /// Like `resend`, but what holds a quorum goes only to the `chosen` peers.
+    /// Like `resend`, but messages that contain a quorum go only to the `chosen` peers.
     fn resend_sparingly(&self, ctx: &mut EventContext, peers: Vec<PeerId>, chosen: Vec<PeerId>) {
         let (proposal, votes) = self.outgoing.sent();
         if let Some(proposal) = proposal {
@@ -43,7 +43,8 @@ impl OpenInstance {
     }
 
     /// Resends our votes when the voting has stalled, since messages may have been lost. Unless we
-    /// poll anyway, this also asks for the votes that we lack, then or earlier (`gossip.rs`).
+    /// poll anyway, this also asks a peer for the votes that we lack: with each resend, and at the
+    /// earlier times that `gossip.rs` schedules.
     pub(crate) fn resend_if_stalled(&mut self, ctx: &mut EventContext, inputs: &VoterInputs) {
         if self.is_decided() || self.started.is_none() {
             return;

@@ -60,8 +60,8 @@ impl OpenInstance {
     /// wait to be verified, or they would come again.
     pub(crate) fn poll_votes(&mut self, ctx: &mut EventContext, inputs: &VoterInputs) {
         let now = ctx.now.mono;
-        let due = self.polling.as_ref().and_then(VotePolling::due);
-        if self.is_decided() || due.is_none_or(|at| now < at) {
+        let poll_at = self.polling.as_ref().and_then(VotePolling::due);
+        if self.is_decided() || poll_at.is_none_or(|at| now < at) {
             return;
         }
 
@@ -84,8 +84,8 @@ impl OpenInstance {
         let is_stalled = self.timers.is_empty()
             && ctx.now.mono.since(self.last_progress_at) >= self.base_timeout_ms();
 
-        // An open port may have a hundred boards as peers, which know little more than it does.
-        // What it lacks in a stall is rather at the few other open ports.
+        // A node with an open port may have a hundred boards as peers, which know little more than
+        // it does. In a stall, the few other nodes with open ports are likelier to have its votes.
         let mut relays = Vec::new();
         if is_stalled {
             let open_ports =
@@ -94,19 +94,19 @@ impl OpenInstance {
         }
 
         let members = connected_members(inputs, None);
-        let last = self.gossip.last_asked();
+        let asked_before = self.gossip.last_asked();
         let peer = self.gossip.next_peer_to_ask(&members, &relays, self.base_timeout_ms())?;
         self.ask_about_view(ctx, peer, self.view().unwrap_or(0));
 
         // Voters may be stuck in the view before, and hear each other only through us. A peer keeps
         // only one request waiting, so this one goes to the peer of the last turn.
         if is_stalled
-            && let Some(last) = last
-            && last != peer
-            && members.contains(&last)
+            && let Some(asked_before) = asked_before
+            && asked_before != peer
+            && members.contains(&asked_before)
             && let Some(view) = self.instance.votes().previous_view_to_relay()
         {
-            self.ask_about_view(ctx, last, view);
+            self.ask_about_view(ctx, asked_before, view);
         }
         Some(peer)
     }
@@ -115,7 +115,8 @@ impl OpenInstance {
         let votes = self.instance.votes();
         let has_quorum = self.view() == Some(view) && votes.quorum(Step::Prepare).is_some();
 
-        // Further prepares would add nothing, and they are a sixth of all signatures.
+        // Once we hold a quorum, we claim to hold all prepares. Further ones would add nothing, and
+        // they are a sixth of all signatures.
         let prepares = if self.polling.is_some() && has_quorum {
             vec![u8::MAX; self.electorate.voters().len().div_ceil(8)]
         } else {

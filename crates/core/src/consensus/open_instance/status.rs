@@ -15,14 +15,15 @@ const MISSING_VOTERS_SHOWN_MAX: usize = 16;
 const STANDSTILL_SLOTS: u64 = 2;
 
 impl OpenInstance {
-    /// The voters that take no part in this instance. `None` until all have had time to.
+    /// The voters that take no part in this instance. `None` until all have had time to vote.
     pub(crate) fn absent_voters(&self, now: Monotonic) -> Option<Vec<PublicKey>> {
         if !self.is_standstill_time_over(now, self.started?) {
             return None;
         }
 
-        // Voters may have fallen mute after their first votes. The present step shows that, if more
-        // than a third have done it, since all who run follow so many into their view.
+        // A voter may have fallen mute after its first votes, which only the turnout of the present
+        // step shows. That turnout can be trusted once more than a third have done the step, since
+        // every running voter follows more than a third into their view.
         let votes = self.instance.votes();
         let of_step = votes.turnout_of_step();
         let stands_still = self.is_standstill_time_over(now, self.last_progress_at);

@@ -1,11 +1,11 @@
 //! How long each step waits (`docs/protocol.md` §10).
 //!
 //! Early views end sooner than the algorithm asks, so that a dead proposer costs writers little.
-//! Time-outs never affect safety, and late views keep their full length, so liveness does not
-//! depend on that either.
+//! Time-outs never affect safety. Late views keep their full length, so the shorter early views do
+//! not affect liveness either.
 //!
-//! We do not wait for a proposer that is away. With a pace we use a *short time-out*, which follows
-//! the times of recent seals.
+//! We do not wait for a proposer that is away. Where proposers forge, we use a *short time-out*,
+//! which follows the times of recent seals.
 
 use super::{ConsensusOutcome, OpenInstance, VoterInputs};
 use crate::consensus::instance::{Input, timeout_ms};

@@ -44,12 +44,12 @@ impl ProposalCheck {
         cache_key: &VerdictCacheKey,
         inputs: ProposalCheckInputs,
     ) -> Option<SealCandidate> {
-        let last = inputs.chain.seals().adopted();
-        let is_round_over = Some(last.round) <= cache_key.last_finished_round;
-        if !last.is_quick() || !is_round_over {
+        let adopted = inputs.chain.seals().adopted();
+        let is_round_over = Some(adopted.round) <= cache_key.last_finished_round;
+        if !adopted.is_quick() || !is_round_over {
             return None;
         }
-        self.round_seal_candidate(last.round, last.point(), inputs)
+        self.round_seal_candidate(adopted.round, adopted.point(), inputs)
     }
 
     /// What we think of a quick seal whose block is here. We prepare it only if we have computed
