@@ -477,7 +477,8 @@ impl Chain {
         writers: BTreeSet<RefusedAuthors>,
         db: &dyn DbView,
     ) {
-        if self.declined.set_writers(writers) {
+        let has_released_blocks = self.declined.set_writers(writers);
+        if has_released_blocks {
             self.revision += 1;
             self.choose_reorg_target(db);
         }

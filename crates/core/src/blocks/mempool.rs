@@ -97,12 +97,13 @@ impl WaitingTxs {
 
     /// The ids of the messages for rounds before this one.
     fn before(&self, round: Round) -> impl Iterator<Item = TxId> {
-        self.ids.iter().take_while(move |((due, _), _)| *due < round).map(|(_, id)| *id)
+        self.ids.iter().take_while(move |((tx_round, _), _)| *tx_round < round).map(|(_, id)| *id)
     }
 
     /// The ids of the messages for rounds after this one, the latest first.
     fn after(&self, round: Round) -> impl Iterator<Item = TxId> {
-        self.ids.iter().rev().take_while(move |((due, _), _)| *due > round).map(|(_, id)| *id)
+        let latest_first = self.ids.iter().rev();
+        latest_first.take_while(move |((tx_round, _), _)| *tx_round > round).map(|(_, id)| *id)
     }
 
     fn oldest_round(&self) -> Option<Round> {
@@ -179,7 +180,8 @@ impl Mempool {
         }
         let bytes = self.check_admission(&tx, wall, state, rules)?;
         rules.check_signatures(&tx)?;
-        self.insert(id, tx, bytes, false);
+        let in_chain = false;
+        self.insert(id, tx, bytes, in_chain);
         self.make_room();
         Ok(())
     }
@@ -247,7 +249,8 @@ impl Mempool {
                 self.remove(&id);
             }
             if is_current {
-                self.insert(body.ids()[at], tx.clone(), codec::encode(tx).len(), true);
+                let in_chain = true;
+                self.insert(body.ids()[at], tx.clone(), codec::encode(tx).len(), in_chain);
                 self.make_room();
             }
         }
@@ -260,7 +263,8 @@ impl Mempool {
                 self.remove(id);
             }
             if tx.round >= self.expired_before && !self.keys.contains_key(&tx.key()) {
-                self.insert(*id, tx.clone(), codec::encode(tx).len(), false);
+                let in_chain = false;
+                self.insert(*id, tx.clone(), codec::encode(tx).len(), in_chain);
                 self.make_room();
             }
         }
@@ -313,17 +317,17 @@ impl Mempool {
 
     /// A round has begun: drops the messages that no block of this round or a later one may hold.
     pub fn expire(&mut self, round: Round) {
-        let first = Round(round.0.saturating_sub(1));
+        let first_kept = Round(round.0.saturating_sub(1));
         // The round can decrease, when a clock that was ahead is corrected.
-        self.expired_before = first;
+        self.expired_before = first_kept;
 
-        let mut expired: Vec<TxId> = self.waiting_heartbeats.before(first).collect();
-        expired.extend(self.waiting_others.before(first));
-        let in_chain = self.in_chain.iter().take_while(|(round, _)| *round < first);
+        let mut expired: Vec<TxId> = self.waiting_heartbeats.before(first_kept).collect();
+        expired.extend(self.waiting_others.before(first_kept));
+        let in_chain = self.in_chain.iter().take_while(|(round, _)| *round < first_kept);
         expired.extend(in_chain.map(|(_, id)| *id));
 
-        // A heartbeat that was signed while our clock was ahead has the tag of an old seal. In its
-        // round it would keep the one out that earns shares.
+        // A heartbeat that was signed while our clock was ahead has the tag of an old seal. Once
+        // its round has come, it would keep out the right heartbeat, which earns shares.
         expired.extend(self.waiting_heartbeats.after(round));
 
         // Records that were signed for later rounds have to go, too: our clock was ahead then. They
@@ -346,8 +350,9 @@ impl Mempool {
 
     /// The ids of the messages that wait for a block: heartbeats first, and records last.
     pub fn waiting(&self) -> impl Iterator<Item = TxId> + '_ {
-        let first = self.waiting_heartbeats.ids.values().chain(self.waiting_others.ids.values());
-        first.copied().chain(self.records.round_robin())
+        let statements =
+            self.waiting_heartbeats.ids.values().chain(self.waiting_others.ids.values());
+        statements.copied().chain(self.records.round_robin())
     }
 
     /// The earliest round of the messages that [`Mempool::waiting`] lists.
@@ -382,7 +387,7 @@ impl Mempool {
         !self.records.is_empty()
     }
 
-    /// Of how many members records wait for a block.
+    /// How many members have records that wait for a block.
     pub(crate) fn waiting_writers(&self) -> usize {
         self.records.sender_count()
     }
@@ -450,8 +455,8 @@ impl Mempool {
         self.txs.insert(id, PooledTx { tx: Rc::new(tx), bytes, in_chain });
     }
 
-    /// Drops messages until the bounds are kept: first those in the chain, then records, then
-    /// others than heartbeats, those that have waited longest first, and heartbeats last.
+    /// Drops messages until the mempool is within its bounds. Messages in the chain go first, then
+    /// records, then the other waiting messages, the oldest first, and heartbeats last.
     fn make_room(&mut self) {
         debug_assert_eq!(self.keys.len(), self.txs.len(), "one message for each key");
         while self.txs.len() > self.limits.messages || self.bytes > self.limits.message_bytes {

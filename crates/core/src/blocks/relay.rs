@@ -57,7 +57,8 @@ pub(crate) const OPEN_REQUESTS_PER_PEER_MAX: usize = 10;
 pub(crate) const TX_IDS_PER_REQUEST_MAX: usize = 32;
 /// A `find` with this number asks for the announcement of a block. Other requests count from 1.
 pub(crate) const ANNOUNCEMENT_REQUEST: u32 = 0;
-/// A block with more messages than this is passed on only to those who ask, where they can.
+/// A block with more messages than this is not pushed to peers that can ask for it, unless we have
+/// forged it.
 const PUSHED_IDS_MAX: usize = 4;
 /// How many announcements of missing messages are remembered, from all peers together. That is
 /// enough for a hundred peers with as many messages as each may be asked for at once. An
@@ -131,7 +132,8 @@ impl Relay {
 
     /// A message has come into the mempool. It will be announced to all peers that do not have it.
     pub(crate) fn on_accepted(&mut self, now: Monotonic, id: TxId) {
-        self.holders.insert(id, self.tx_fetcher.forget(&TxName::Id(id)));
+        let announcers = self.tx_fetcher.forget(&TxName::Id(id));
+        self.holders.insert(id, announcers);
         self.unannounced.push(id);
         self.flush_at.get_or_insert(now.plus(self.announce_delay_ms * self.patience));
     }
@@ -268,7 +270,8 @@ impl Relay {
             if pending.outside_pool_bytes + bytes > BODY_BYTES_MAX {
                 continue;
             }
-            if pending.missing.remove(&id) {
+            let was_missing = pending.missing.remove(&id);
+            if was_missing {
                 pending.outside_pool.insert(id, tx.clone());
                 pending.outside_pool_bytes += bytes;
             }

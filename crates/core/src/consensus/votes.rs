@@ -196,8 +196,9 @@ impl Votes {
         }
 
         let done_before = of_voter.steps_done(self.view);
-        if let Some(left) = of_voter.highest_view.replace(view) {
-            subtract_weight(&mut self.weight_by_view, left, weight);
+        let highest_before = of_voter.highest_view.replace(view);
+        if let Some(left_view) = highest_before {
+            subtract_weight(&mut self.weight_by_view, left_view, weight);
         }
 
         let (past_prepare, past_commit) =
@@ -282,8 +283,8 @@ impl Votes {
         votes
     }
 
-    /// Which voters take part. Those are missing from which nothing has come in the present view,
-    /// nor in the one before it.
+    /// Which voters take part. A voter is missing if nothing has come from it in the present view,
+    /// nor in the one before.
     pub fn turnout(&self) -> Turnout {
         let since = self.view.unwrap_or(0).saturating_sub(1);
         self.turnout_without(|of_voter| of_voter.highest_view < Some(since))
@@ -348,8 +349,8 @@ impl Votes {
                     *self.commit_weights_by_view.entry((view, value)).or_default() += weight;
                 }
             }
-            if let Some((last, value, _)) = of_voter.last_commit {
-                *self.commit_weights_by_view.entry((last, value)).or_default() += weight;
+            if let Some((commit_view, value, _)) = of_voter.last_commit {
+                *self.commit_weights_by_view.entry((commit_view, value)).or_default() += weight;
             }
         }
     }

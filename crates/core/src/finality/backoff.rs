@@ -24,7 +24,7 @@ pub(crate) struct Backoff {
 }
 
 impl Backoff {
-    /// Passes a peer over for the longest pause, which is two answer times.
+    /// Passes a peer over for the longest pause, which is twice the time allowed for an answer.
     pub(crate) fn back_off(&mut self, peer: PeerId, now: Monotonic, answer_ms: u64) {
         self.paused_until.insert(peer, now.plus(2 * answer_ms));
     }

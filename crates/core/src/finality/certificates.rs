@@ -43,7 +43,8 @@ use crate::types::seal::{Quorum, Seal, Step};
 pub use fetch::CheckedPage;
 use fetch::SealFetcher;
 
-/// Requests for seals below the floor are numbered from here, to differ from those for new seals.
+/// Requests for old seals, below the floor to which the database was pruned, are numbered from
+/// here, so that they differ from requests for new seals.
 const BACKFILL_REQUEST_NUMBER_BASE: u32 = 1 << 30;
 
 /// What `add` did with a seal.
@@ -236,18 +237,18 @@ impl Certificates {
     /// hold.
     fn classify(&self, seal: &Seal, db: &dyn DbView) -> Result<SealRelation, SealError> {
         let checkpoint = &seal.certificate.checkpoint;
-        let next = self.last.index + 1;
+        let next_index = self.last.index + 1;
         if checkpoint.index == SealIndex::GENESIS {
             return Err(SealError::Order);
         }
-        let highest_index = self.backfill_end_index.map_or(next, |end| next.min(end));
+        let highest_index = self.backfill_end_index.map_or(next_index, |end| next_index.min(end));
         if checkpoint.index > highest_index {
             return Ok(SealRelation::Gap);
         }
 
         // `binding` is the checkpoint that we are already bound to, if any: the one that we hold
         // for this index, or a listed one that forbids this seal.
-        let (binding, electorate) = if checkpoint.index < next {
+        let (binding, electorate) = if checkpoint.index < next_index {
             let Some(held) = self.stored_checkpoint(checkpoint.index, db) else {
                 return Ok(SealRelation::Gap);
             };

@@ -33,14 +33,16 @@ impl Chain {
 
         for _ in 0..BLOCKS_PER_EVENT_MAX {
             if let Some(to) = self.finality.pending_rollback_to {
-                if !self.roll_back(&to, db, &mut change) {
+                let can_continue = self.roll_back(&to, db, &mut change);
+                if !can_continue {
                     break;
                 }
                 continue;
             }
 
             if self.is_adoption_due() {
-                if !self.adopt_next_seal(db, &mut change) {
+                let can_continue = self.adopt_next_seal(db, &mut change);
+                if !can_continue {
                     break;
                 }
                 continue;
@@ -53,18 +55,18 @@ impl Chain {
 
             // The reorganisation is kept from step to step. To compute it each time would cost the
             // square of its length.
-            let next = match reorg.take() {
+            let remaining = match reorg.take() {
                 Some(kept) if kept.target == target => Some(kept),
                 _ => self.best.reorg_to(&target, &self.store, db),
             };
-            let Some(next) = next else {
+            let Some(remaining) = remaining else {
                 // A block on the way cannot be read, so the target cannot be reached. The next best
                 // chain may be.
                 self.reject_branch(target, None, db, &mut change);
                 continue;
             };
 
-            reorg = self.step_reorg(next, db, budget, &mut change);
+            reorg = self.step_reorg(remaining, db, budget, &mut change);
             if reorg.is_none() {
                 break;
             }
@@ -99,7 +101,8 @@ impl Chain {
 
         if let Some(point) = reorg.to_apply.pop() {
             reorg.fork = point;
-            if !self.apply_or_reject(point, db, budget, change) {
+            let is_done = self.apply_or_reject(point, db, budget, change);
+            if !is_done {
                 return None;
             }
         }
@@ -205,11 +208,11 @@ impl Chain {
             return;
         }
         let candidate = entry.as_tip();
-        let other = match &self.reorg_target {
+        let best_so_far = match &self.reorg_target {
             Some(target) => self.store.tip_at(target, db).unwrap_or(*self.tip()),
             None => *self.tip(),
         };
-        if !self.store.is_better(&candidate, &other, db) {
+        if !self.store.is_better(&candidate, &best_so_far, db) {
             return;
         }
 

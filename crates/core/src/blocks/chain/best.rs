@@ -161,7 +161,8 @@ impl BestChain {
         Some(MovedBlock { point, body })
     }
 
-    /// The state after the last final block, found by undoing the bounded number above it.
+    /// The state after the last final block. It is found by undoing the blocks above that one on a
+    /// copy of the state. Their number is bounded.
     pub(super) fn state_at_final_block(
         &self,
         store: &BlockStore,

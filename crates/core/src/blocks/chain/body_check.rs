@@ -32,13 +32,13 @@ impl Chain {
         point: Point,
         read: impl FnOnce() -> Option<Rc<BlockBody>>,
     ) -> Option<Rc<BodyCheck>> {
-        let mut last = self.last_body_check.borrow_mut();
+        let mut cached = self.last_body_check.borrow_mut();
         let is_stored = self.entry(&point.hash).is_some_and(|entry| entry.stored);
-        let is_cached = last.as_ref().is_some_and(|check| check.point == point);
+        let is_cached = cached.as_ref().is_some_and(|check| check.point == point);
         if !is_cached || !is_stored {
-            *last = Some(Rc::new(BodyCheck { point, body: read()?, verified: Cell::new(None) }));
+            *cached = Some(Rc::new(BodyCheck { point, body: read()?, verified: Cell::new(None) }));
         }
-        last.clone()
+        cached.clone()
     }
 }
 

@@ -58,7 +58,8 @@ impl DeclinedBlocks {
         true
     }
 
-    /// Whether one of these blocks is declined. While none is, the iterator is not run.
+    /// Whether one of these blocks is declined. If we decline no block at all, the iterator is not
+    /// run.
     pub(super) fn contains_any(&self, blocks: impl IntoIterator<Item = Point>) -> bool {
         !self.blocks.is_empty() && blocks.into_iter().any(|block| self.blocks.contains(&block))
     }

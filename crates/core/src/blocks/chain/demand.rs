@@ -1,4 +1,5 @@
-//! Which rounds are beats, and when other rounds need blocks (`docs/protocol.md` §8, §19).
+//! Which rounds are *beats*, in which jurors forge even if no message waits, and when other rounds
+//! need blocks (`docs/protocol.md` §8, §19).
 
 use super::Chain;
 use crate::contract::tables::DbView;

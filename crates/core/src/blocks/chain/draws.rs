@@ -80,7 +80,7 @@ impl Chain {
         self.draws.extend(draws.into_iter().rev());
 
         let clock = &self.network.clock;
-        let kept = SLOTS_KEPT_MAX / (clock.slots + clock.seal_slots) as usize;
-        self.draws.drain(..self.draws.len().saturating_sub(kept));
+        let rounds_kept = SLOTS_KEPT_MAX / (clock.slots + clock.seal_slots) as usize;
+        self.draws.drain(..self.draws.len().saturating_sub(rounds_kept));
     }
 }

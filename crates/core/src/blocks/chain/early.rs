@@ -1,9 +1,10 @@
-//! Blocks of slots that are still to come.
+//! *Early* blocks: blocks whose slots have not begun by our clock.
 //!
-//! A node whose clock was ahead may have forged one, or taken one from a peer whose clock was ahead
-//! too, and then it is the end of its best chain. Nobody else takes it before its time. Until then
-//! the node could forge nothing on it, and in a small network neither could the others, since too
-//! few would share their tip. So when the clock is right again such blocks leave the best chain.
+//! A node whose clock was ahead may have forged an early block, or taken one from a peer whose
+//! clock was ahead too. That block is then the tip of its best chain, and no other node takes it
+//! before its slot. Until then the node could forge nothing on it. In a small network neither could
+//! the others, since too few would share their tip. So when the clock is right again, early blocks
+//! leave the best chain.
 //!
 //! They stay in the database, because the node may have voted for one while its clock was wrong.
 //! Votes that somebody kept back can seal that block hours later, when its slot has begun, and then
@@ -25,9 +26,9 @@ pub(crate) struct FutureSlotBlocks {
 }
 
 impl Chain {
-    /// Takes the blocks in again that `roll_back_future_blocks` took back, when the slot of the first has
-    /// begun. While a certified seal is not adopted yet, they may conflict with it and stay away:
-    /// its adoption deletes them then.
+    /// Takes the blocks in again that `roll_back_future_blocks` took back, when the first of their
+    /// slots has begun. They stay out while a certified seal is not adopted yet, since they may
+    /// conflict with it. If they do, its adoption deletes them.
     pub fn readmit_early(&mut self, now: Timestamp, db: &dyn DbView) {
         if self.awaits_seal() {
             return;
@@ -67,8 +68,8 @@ impl Chain {
     }
 
     /// Leaves out early blocks when the node starts. They are in the database, and often make the
-    /// best chain, which `advance` would follow until `roll_back_future_blocks` takes it back. If the tip
-    /// itself is early, the clock may be wrong, and they stay.
+    /// best chain, which `advance` would follow until `roll_back_future_blocks` takes it back. If
+    /// the tip itself is early, the clock may be wrong, and they stay.
     pub fn skip_early(&mut self, now: Timestamp, db: &dyn DbView) {
         if self.awaits_seal() || self.is_early(self.tip(), now) {
             return;
@@ -104,7 +105,8 @@ impl Chain {
         let all: Vec<_> =
             self.store.tree.entries().map(|entry| (entry.point, entry.header.clone())).collect();
         for (point, header) in all {
-            if self.note_if_future_slot(point.height, &header.header, now) {
+            let is_early = self.note_if_future_slot(point.height, &header.header, now);
+            if is_early {
                 self.store.forget_branch(&point.hash);
             }
         }

@@ -177,7 +177,8 @@ impl Chain {
     /// the order of their indices, without gaps; `advance` does the rollback and the adoption that
     /// follow.
     pub fn certified(&mut self, seal: &Checkpoint, db: &dyn DbView) {
-        if !self.seals.add_certified(seal) {
+        let is_added = self.seals.add_certified(seal);
+        if !is_added {
             return;
         }
         if let Some(why) = self.store.why_invalid(&seal.block) {
@@ -225,7 +226,8 @@ impl Chain {
         for header in headers {
             let point = header.point();
             if self.knows(&point, db) {
-                if self.store.tree.mark_proven(&point.hash) {
+                let is_full = self.store.tree.mark_proven(&point.hash);
+                if is_full {
                     self.consider_as_target(point, db);
                 }
                 continue;
@@ -233,8 +235,8 @@ impl Chain {
 
             if let Some(why) = self.store.why_invalid(&point.hash) {
                 // The voters have sealed a chain with a block that we have found invalid.
-                let Some((_, next)) = self.unproven(db) else { return };
-                self.finality.record_breach(Breach::Refused { index: next.index, why });
+                let Some((_, next_seal)) = self.unproven(db) else { return };
+                self.finality.record_breach(Breach::Refused { index: next_seal.index, why });
                 return;
             }
 
@@ -269,9 +271,9 @@ impl Chain {
     /// Replays at start the stored seals that are certified but not adopted.
     pub(super) fn load_finality(&mut self, db: &dyn DbView) -> Result<(), &'static str> {
         let adopted = *self.seals.adopted();
-        let last =
+        let last_index =
             tables::last_seal(db)?.map_or(SealIndex::GENESIS, |stored| stored.checkpoint().index);
-        for index in (adopted.index + 1).through(last) {
+        for index in (adopted.index + 1).through(last_index) {
             let seal = tables::seal(db, index).ok_or("a record of table seals")?;
             self.certified(seal.checkpoint(), db);
         }
@@ -371,7 +373,8 @@ impl Chain {
     /// yet, they may be the false ones, and are discarded.
     pub fn distrust_certificates(&mut self) {
         if self.is_unconfirmed(self.certified_index()) {
-            self.discard(false);
+            let is_shown = false;
+            self.discard(is_shown);
         }
     }
 
@@ -536,7 +539,8 @@ impl Chain {
 
     /// Deletes the conflicting blocks that were left to a later seal, which will not be adopted.
     pub(crate) fn delete_leftover_blocks(&mut self, db: &mut Overlay) {
-        // Beside a restart in the place of our seal, our own best chain would count as conflicting.
+        // If the network file lists a restart in the place of our seal, our own best chain would
+        // count as conflicting.
         let seal = *self.seals.adopted();
         let is_ours_listed =
             self.network.listed(seal.index).is_none_or(|listed| listed.checkpoint == seal);

@@ -107,8 +107,8 @@ impl Chain {
             tables::parse(&value).ok_or("the last record of table main")?;
         let tip = Point { height: Height(height), hash: record.hash };
 
-        let last = self.store.tip_at(&tip, db).ok_or("the header of the last block")?;
-        let (round, _) = last.at.ok_or("a block of height 0")?;
+        let last_block = self.store.tip_at(&tip, db).ok_or("the header of the last block")?;
+        let (round, _) = last_block.at.ok_or("a block of height 0")?;
         let recent = self.load_recent_bodies(tip, Round(round.0.saturating_sub(1)), db)?;
         self.load_state(tip.height, round, db)?;
         Ok(recent)
@@ -119,7 +119,7 @@ impl Chain {
     fn load_state(
         &mut self,
         end: Height,
-        last: Round,
+        last_round: Round,
         db: &dyn DbView,
     ) -> Result<(), &'static str> {
         let checkpoint = self.sealed().checkpoint;
@@ -153,7 +153,8 @@ impl Chain {
             // Blocks above a listed checkpoint are left out, too. The rounds after that checkpoint
             // can have it as their anchor (`with_listed_seal`), and its state is known only once it
             // is adopted.
-            if header.round < last && next_listed.is_none_or(|listed| height <= listed.height) {
+            if header.round < last_round && next_listed.is_none_or(|listed| height <= listed.height)
+            {
                 cached.apply(self, point, header, &body, db).ok_or("the state of an anchor")?;
             }
         }
@@ -205,8 +206,8 @@ impl Chain {
             if self.entry(&point.hash).is_some() {
                 continue;
             }
-            let full = self.store.parent_is_full_at_load(&stored.header.header, from, db);
-            if !full {
+            let is_parent_full = self.store.parent_is_full_at_load(&stored.header.header, from, db);
+            if !is_parent_full {
                 // Left over from a chain that has been dropped.
                 continue;
             }

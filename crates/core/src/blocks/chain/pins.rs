@@ -1,5 +1,6 @@
-//! The headers that fetching still needs. A full tree drops its lightest chains, and a chain is
-//! light while only its first headers are here, so these headers are pinned.
+//! Pins the headers that fetching still needs. When the tree holds too many headers, it drops its
+//! lightest chains. A chain that is being fetched is light while only its first headers are here,
+//! so without a pin it would be dropped before it is complete.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -47,8 +48,8 @@ impl PinnedBlocks {
         let wanted = self.prepared_block.map(|point| point.hash);
         // A new block on our tip, even our own, comes as a header first. If heavier headers could
         // push it out before its body is stored, the best chain would never grow again.
-        let next = tree.newest_child(&tip);
-        let kept = [Some(tip), next, wanted, self.last_fetched_ancestor, self.last_fetched];
+        let child_of_tip = tree.newest_child(&tip);
+        let kept = [Some(tip), child_of_tip, wanted, self.last_fetched_ancestor, self.last_fetched];
         let gone = tree.trim(&kept, &self.member_tips);
         if gone.iter().any(|entry| self.member_tips.contains(&entry.point.hash)) {
             self.member_tip_trimmed_at_seal = Some(certified.index);
@@ -100,6 +101,7 @@ impl Chain {
         db: &Overlay,
     ) -> HeaderVerdict {
         self.store.pins.last_fetched_ancestor = Some(header.hash());
-        self.add_header(now, header, true, db)
+        let is_wanted = true;
+        self.add_header(now, header, is_wanted, db)
     }
 }

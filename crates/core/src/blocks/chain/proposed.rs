@@ -30,7 +30,8 @@ impl Chain {
     }
 
     /// Whether a voter may sign two proposals for one view of the next seal without an offence.
-    /// Each later block names a seal with the switch then, and cannot hold such evidence.
+    /// That is so once the final block names a seal whose rules allow it. Every later block then
+    /// names such a seal too, and cannot hold evidence of two proposals.
     pub(crate) fn allows_double_proposals(&self, db: &dyn DbView) -> bool {
         let Some(block) = self.store.tip_at(&self.seals.adopted().point(), db) else {
             return false;
@@ -94,7 +95,8 @@ impl Chain {
         if !self.is_proposers_block(&point, db) {
             return;
         }
-        if self.store.tree.mark_proven(&point.hash) {
+        let is_full = self.store.tree.mark_proven(&point.hash);
+        if is_full {
             self.consider_as_target(point, db);
         }
     }

@@ -1,5 +1,5 @@
-//! The state that only seals change: which one a round is planned with, and which one a new seal
-//! would have.
+//! Sealed states, which change only with a seal. This file finds the state from which a round is
+//! planned, and computes the state that a new seal would have.
 //!
 //! When voters agree on a block, they also sign the state that follows from it: who was heard, who
 //! votes next, the random seed. That state is built from all blocks since the seal before
@@ -263,13 +263,13 @@ impl Chain {
                 break;
             }
             let height = cached.last_applied.height.next();
-            let next = if height <= path.fork.height {
+            let next_block = if height <= path.fork.height {
                 self.main_at(height, db)?
             } else {
                 path.at(height)?
             };
-            let (header, messages) = self.store.read_block(&next, db)?;
-            cached.apply(self, next, &header.header, &messages, db)?;
+            let (header, messages) = self.store.read_block(&next_block, db)?;
+            cached.apply(self, next_block, &header.header, &messages, db)?;
         }
 
         (cached.last_applied == *point).then(|| cached.builder.build(&self.network, renewed))
@@ -299,16 +299,16 @@ impl Chain {
         time: Option<Timestamp>,
         db: &dyn DbView,
     ) -> Option<Checkpoint> {
-        let last = self.seals.adopted();
+        let adopted = self.seals.adopted();
         let header = self.store.header_at(point, db)?;
         let round = header.header.round;
-        let is_of_one_round = header.header.previous == last.block
+        let is_of_one_round = header.header.previous == adopted.block
             || (self.is_main(point, db) && self.first_unsealed(db)?.at?.0 == round);
 
         let history = history::inclusion(db, point.height, point.height.0)?.root(point.hash.0)?;
-        let seal = last.next_quick_seal(round, *point, history, time);
+        let seal = adopted.next_quick_seal(round, *point, history, time);
         let is_allowed =
-            self.rule_set().has_quick_seals() && is_of_one_round && last.may_precede(&seal);
+            self.rule_set().has_quick_seals() && is_of_one_round && adopted.may_precede(&seal);
         is_allowed.then_some(seal)
     }
 

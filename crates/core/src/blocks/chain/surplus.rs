@@ -34,8 +34,8 @@
 //! If enough other voters agree on a block before it has its vouchers, it comes in another way
 //! (`sync/ancestors.rs`).
 //!
-//! Why not one voucher per member and slot: replaying abandoned blocks would use up honest members'
-//! rights.
+//! A limit of one voucher for each member and slot would not work: an attacker could replay an
+//! honest member's abandoned blocks, and so use up that member's vouchers.
 //!
 //! One cost remains: with each of its recent slots, a hostile juror can make us store two more
 //! chains through its old slots, until the next seal.
@@ -111,7 +111,9 @@ impl FirstHeadersPerSlot {
         let mut same_slot = tree
             .forged_in_slot(&new.header.forger, new.header.round, new.header.slot)
             .filter(|entry| forged_slot(&entry.header.header, rules) == slot);
-        if let (Some(first), None) = (same_slot.next(), same_slot.next()) {
+        if let Some(first) = same_slot.next()
+            && same_slot.next().is_none()
+        {
             self.equivocations.extend(Evidence::of_blocks(&first.header, new));
         }
     }
@@ -203,7 +205,8 @@ impl Chain {
         for header in headers {
             let hash = header.hash();
             self.store.pins.pin_fetched(hash);
-            verdict = self.add_header(now, header, true, db);
+            let is_wanted = true;
+            verdict = self.add_header(now, header, is_wanted, db);
             if verdict == HeaderVerdict::Added {
                 lowest_added.get_or_insert(hash);
             } else if verdict != HeaderVerdict::Known {

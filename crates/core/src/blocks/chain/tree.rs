@@ -30,8 +30,8 @@ use crate::types::point::{Point, SealRef};
 
 /// The most chain tips that the tree holds (§8).
 const TIPS_MAX: usize = 64;
-/// Blocks held that are not full. Sync alone asks for headers until half as many are ahead of our
-/// chain.
+/// The most incomplete blocks that the tree holds. Sync asks for headers only until half as many
+/// are ahead of our chain.
 pub const INCOMPLETE_MAX: usize = 4096;
 /// The memory for incomplete blocks: 300 bytes for a header, 300 for its entry, and five indices.
 pub const INCOMPLETE_BYTES: usize = INCOMPLETE_MAX * 1024;

@@ -92,8 +92,8 @@ impl WaitingRecords {
 
     /// The record to evict first: the last one of the sender with the most bytes.
     pub(crate) fn next_to_evict(&self) -> Option<TxId> {
-        let most = self.senders.values().max_by_key(|queue| queue.bytes)?;
-        most.records.last_key_value().map(|(_, (_, id))| *id)
+        let largest_queue = self.senders.values().max_by_key(|queue| queue.bytes)?;
+        largest_queue.records.last_key_value().map(|(_, (_, id))| *id)
     }
 
     /// The ids in the order for a block: each sender's first record, then each one's second, ...

@@ -43,7 +43,7 @@ pub(crate) struct TxFetcher {
     answer_timeout_ms: u64,
     messages: BTreeMap<TxName, MissingMessage>,
     announcing_peers: BTreeMap<PeerId, AnnouncingPeer>,
-    /// The sum of `announced.len()` over all sources. At most `ANNOUNCEMENTS_MAX`.
+    /// The sum of `announced.len()` over all announcing peers. At most `ANNOUNCEMENTS_MAX`.
     announcement_count: usize,
     /// Messages for which the next `tick` asks a peer.
     to_retry: Vec<TxName>,
@@ -218,7 +218,8 @@ impl TxFetcher {
         let Some(missing) = self.messages.remove(name) else { return Vec::new() };
         for peer in &missing.announcers {
             let Some(source) = self.announcing_peers.get_mut(peer) else { continue };
-            if source.announced.remove(name) {
+            let was_announced = source.announced.remove(name);
+            if was_announced {
                 self.announcement_count -= 1;
             }
         }

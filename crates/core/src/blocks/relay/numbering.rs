@@ -32,7 +32,7 @@ pub(crate) enum TxName {
 pub(crate) struct Numbering {
     /// Our newest certified seal, which has brought the `present` voters.
     last: Option<Checkpoint>,
-    /// The same seal as tips name it. That takes a hash, and is needed often.
+    /// The reference by which tips name `last`. It is cached, since computing it takes a hash.
     seal: Option<SealRef>,
     present: Option<(VotersTag, Rc<Electorate>)>,
     /// The voters before those, for frames that were on their way when they changed.
@@ -58,14 +58,14 @@ impl TxName {
 
 impl Numbering {
     /// Takes our newest certified seal, and the voters on the next one.
-    pub(crate) fn follow(&mut self, last: &Checkpoint, voters: &Rc<Electorate>) {
-        if self.last == Some(*last) {
+    pub(crate) fn follow(&mut self, certified: &Checkpoint, voters: &Rc<Electorate>) {
+        if self.last == Some(*certified) {
             return;
         }
-        self.last = Some(*last);
-        self.seal = Some(last.seal());
+        self.last = Some(*certified);
+        self.seal = Some(certified.seal());
 
-        let tag = VotersTag::of(&last.voters);
+        let tag = VotersTag::of(&certified.voters);
         if self.present.as_ref().is_none_or(|(present, _)| *present != tag) {
             self.former = self.present.replace((tag, voters.clone()));
         }

@@ -73,7 +73,8 @@ impl Relay {
         }
     }
 
-    /// A number takes so little room that all peers get the same frame, whatever they hold.
+    /// Announces messages by number, and by id those that have none. A number takes so little room
+    /// that all peers get the same frame, whatever they hold.
     fn announce_by_number(
         &self,
         ctx: &mut EventContext,
@@ -111,7 +112,7 @@ impl Relay {
             }
 
             for (lacking, group) in groups.into_iter().filter(|(lacking, _)| *lacking != 0) {
-                let lacked = batch.iter().enumerate().filter(|(bit, _)| lacking >> bit & 1 == 1);
+                let lacked = batch.iter().enumerate().filter(|(bit, _)| (lacking >> bit) & 1 == 1);
                 ctx.out.broadcast(group, PeerMessage::Have(lacked.map(|(_, id)| *id).collect()));
             }
         }

@@ -24,9 +24,9 @@ pub(crate) struct HeldVotes<'a> {
 /// The votes that we can send a peer.
 #[derive(Debug, Default)]
 pub(crate) struct LackedVotes {
-    /// Those of the view that it has asked about. Its next request shows that it has got them.
+    /// Votes of the view that the peer has asked about. Its next request shows that it has them.
     pub of_view: Vec<IndexedVote>,
-    /// Those of other views. It may hold them already, which a request cannot always show.
+    /// Votes of other views. The peer may hold them already, which a request cannot always show.
     pub others: Vec<IndexedVote>,
 }
 
@@ -50,8 +50,8 @@ impl Votes {
         bytes
     }
 
-    /// The view before ours, if peers may need its votes from us. They do not once we hold later
-    /// votes of more than a third, since all who get these leave that view.
+    /// The view before ours, if peers may need its votes from us. They no longer do once we hold
+    /// later votes of more than a third, since a peer that gets those votes leaves that view.
     pub(crate) fn previous_view_to_relay(&self) -> Option<u32> {
         let previous = self.view?.checked_sub(1)?;
         let mut weight_beyond = 0;
