@@ -2,9 +2,9 @@
 //! is.
 //!
 //! Each peer is asked for the highest index in which it may have committed. Suppose that the seal
-//! after our newest one existed when we asked. Then voters of more than two thirds had committed in
-//! its index, and every other such quorum has an honest one of them. So a quorum that names no
-//! index above ours shows that there was none.
+//! after our newest one existed when we asked. Then a quorum of voters had committed in its index,
+//! and any quorum that answers us shares an honest voter with that one. So if a quorum names no
+//! index above ours, there was no newer seal.
 //!
 //! An answer with a higher index counts once we have that seal, so a false one is merely ignored.
 //! Nothing is signed: the connection proves who answers.
@@ -195,7 +195,7 @@ impl FreshReads {
     }
 }
 
-/// Whether these keys have more than two thirds of the voters' weight. None may come twice.
+/// Whether these keys have more than two thirds of the voters' weight. No key may come twice.
 pub(crate) fn is_quorum<'a>(
     voters: &Electorate,
     keys: impl Iterator<Item = &'a PublicKey>,

@@ -80,8 +80,8 @@ impl SnapshotPartRequests {
     /// Fails the requests that have timed out.
     pub(crate) fn tick(&mut self, ctx: &mut EventContext) {
         let now = ctx.now.mono;
-        for (_, late) in self.open.extract_if(.., |_, request| now >= request.deadline) {
-            ctx.out.reply(late.client, Answer::SnapshotPart(None));
+        for (_, expired) in self.open.extract_if(.., |_, request| now >= request.deadline) {
+            ctx.out.reply(expired.client, Answer::SnapshotPart(None));
         }
     }
 }

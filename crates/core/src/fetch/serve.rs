@@ -1,5 +1,5 @@
-//! Answers to peers that fetch: where our chain leaves theirs, headers, bodies, seals, states.
-//! Reads only, within limits.
+//! Answers the peers that fetch from us: where our chain leaves theirs, headers, bodies, seals and
+//! states. These functions only read the database, and limit the size of each answer.
 
 pub(crate) mod queue;
 
@@ -47,7 +47,8 @@ pub(crate) fn send_seals(ctx: &mut EventContext, peer: PeerId, request: u32, aft
     ctx.out.send(peer, PeerMessage::Seals { request, seals });
 }
 
-/// Removes an unchanged registry or voter list, which peers would refuse. A jump stores both.
+/// Removes an unchanged registry or voter list, which peers would refuse. The seal to which a node
+/// has jumped is stored with both lists, even if they have not changed.
 fn strip_unchanged_member_lists(db: &dyn DbView, seal: &mut Seal) {
     if seal.registry.is_none() || seal.voters.is_none() {
         return;

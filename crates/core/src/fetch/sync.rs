@@ -198,7 +198,8 @@ impl Sync {
         headers: &[SignedHeader],
         chain: &mut Chain,
     ) -> Result<bool, ByeReason> {
-        if self.ancestors.end_request(from, number) {
+        let is_for_ancestors = self.ancestors.end_request(from, number);
+        if is_for_ancestors {
             self.on_ancestors(ctx, from, headers, chain)?;
             return Ok(true);
         }
@@ -265,8 +266,9 @@ impl Sync {
             self.bodies.values().map(|request| request.sent.plus(self.answer_timeout_ms));
         let headers = self.headers_deadline();
         let retries = self.backoff.next_expiry();
-        if let Some(next) = deadlines.chain(headers).chain(retries).chain(self.stalls_at()).min() {
-            self.due = self.due.min(next);
+        let deadlines = deadlines.chain(headers).chain(retries).chain(self.stalls_at());
+        if let Some(earliest) = deadlines.min() {
+            self.due = self.due.min(earliest);
         }
     }
 
@@ -354,13 +356,13 @@ impl Sync {
             self.backoff.back_off(request.peer, now, answer_ms);
         }
 
-        let late: Vec<PeerId> = self
+        let late_peers: Vec<PeerId> = self
             .bodies
             .iter()
             .filter(|(_, request)| now.since(request.sent) >= answer_ms)
             .map(|(peer, _)| *peer)
             .collect();
-        for peer in late {
+        for peer in late_peers {
             peers.failed(peer);
             self.backoff.back_off(peer, now, answer_ms);
             if let Some(request) = self.bodies.remove(&peer) {

@@ -1,8 +1,8 @@
 //! Links: the few seals that lead from a trusted one to a much later one (`rules/proof.rs` says why
 //! few are enough).
 //!
-//! Any certified round seal can be a link, and a quick seal the last one. Where seals are pruned,
-//! those are kept as links at which the voters have changed.
+//! Any certified round seal can be a link. A quick seal can only be the last link. Pruning keeps
+//! the seals at which the voters have changed, so that they can serve as links.
 
 use super::certificates::voters_after;
 use crate::contract::pruned;
@@ -77,7 +77,8 @@ pub(crate) fn find_links(
             if link.index() < newest && trusted.leads_to(&link) {
                 break link;
             }
-            if !probe.try_next(link.index()) {
+            let has_candidate = probe.try_next(link.index());
+            if !has_candidate {
                 return None;
             }
         };

@@ -130,9 +130,9 @@ impl WorkQueue {
     /// Queues a request. If the peer has too many of that kind, its oldest is dropped.
     pub(crate) fn add_request(&mut self, peer: &Peer, request: PeerMessage) {
         let waiting = &mut self.enter_with_work(peer).waiting;
-        let most =
+        let requests_max =
             if matches!(request, PeerMessage::Want(_)) { OPEN_REQUESTS_PER_PEER_MAX } else { 1 };
-        if waiting.iter().filter(|work| work.is_like(&request)).count() >= most
+        if waiting.iter().filter(|work| work.is_like(&request)).count() >= requests_max
             && let Some(oldest) = waiting.iter().position(|work| work.is_like(&request))
         {
             waiting.remove(oldest);
@@ -280,8 +280,8 @@ impl GroupQueue {
         Some((peer, work))
     }
 
-    /// Removes a peer. Those that come later start with a share of what it has cost, or peers that
-    /// reconnect after each answer would always go before one that stays.
+    /// Removes a peer. Peers that come later start with a share of what it has cost. Otherwise
+    /// peers that reconnect after each answer would always go before one that stays connected.
     fn remove(&mut self, peer: PeerId) -> Option<PeerQueue> {
         let queue = self.peers.remove(&peer)?;
         self.busy.remove(&peer);

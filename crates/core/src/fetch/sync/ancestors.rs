@@ -20,9 +20,9 @@
 //! The step of a late view (§19) is fetched in the same way. It must be here within the view, so
 //! its proposer is asked first, and the body follows from whoever has sent the header.
 //!
-//! Why not announce the fork: the receiver could not tell it from a flood. Why not `want headers`:
-//! its answers cannot be checked before the last. A block that is only proposed gets no such
-//! treatment, since one proposer could invent any fork.
+//! Announcing the fork would not work, since the receiver could not tell it from a flood. Nor would
+//! `want headers`, whose answers cannot be checked before the last one has come. A block that is
+//! only proposed gets no such treatment, since one proposer could invent any fork.
 
 use std::rc::Rc;
 
@@ -127,7 +127,8 @@ impl Sync {
         {
             peer.id
         } else {
-            members[peers.draw_evenly(members.len())]
+            let drawn = peers.draw_evenly(members.len());
+            members[drawn]
         };
 
         let number = self.next_request_number();
@@ -206,7 +207,8 @@ impl Sync {
     /// A peer answers that it lacks the block, too. That is no fault. The pause is for the case
     /// that nobody has it.
     pub(super) fn on_ancestors_not_found(&mut self, now: Monotonic, from: PeerId, number: u32) {
-        if self.ancestors.end_request(from, number) {
+        let is_answer = self.ancestors.end_request(from, number);
+        if is_answer {
             self.ancestors.ask_at = now.plus(RELAY_GRACE_MS);
             self.wake();
         }

@@ -20,8 +20,8 @@
 //! its chain first. `headers.rs` fetches them, and `Lottery` sees to it that each member gets a
 //! turn there.
 //!
-//! Why not ask each peer only for its own chain: a single target spreads a long catch-up over many
-//! peers, and lets the prepared block come first.
+//! We do not ask each peer only for its own chain, because a single target spreads a long catch-up
+//! over many peers, and lets the prepared block come first.
 //!
 //! Bodies are requested by point, not as ranges of blocks, so no header travels twice and no other
 //! fork arrives by mistake. A newcomer should download at most 1.1 times the chain's bytes.
@@ -156,7 +156,8 @@ impl Sync {
 
         if members > 1 && self.had_undelivered_bodies {
             self.had_undelivered_bodies = false;
-            idle.swap(0, peers.draw_evenly(members));
+            let drawn = peers.draw_evenly(members);
+            idle.swap(0, drawn);
         }
         idle
     }
@@ -371,7 +372,8 @@ impl Sync {
         }
 
         if !others.is_empty() {
-            let (peer, mut points) = others.swap_remove(peers.draw_evenly(others.len()));
+            let drawn = peers.draw_evenly(others.len());
+            let (peer, mut points) = others.swap_remove(drawn);
             points.truncate(BODIES_PER_REQUEST_MAX);
             self.request_bodies(ctx, peer, points, BodyRequestPurpose::OtherChain);
         }
@@ -386,12 +388,12 @@ impl Sync {
             Some(request) if request.peer == peer.id => request.paused_at(),
             _ => None,
         };
-        let last = match paused_at {
+        let last_header = match paused_at {
             Some(point) => point,
             None => peer.tip?.point,
         };
-        let end = chain.entry(&last.hash)?;
-        if end.full || self.target == Some(last.hash) {
+        let end = chain.entry(&last_header.hash)?;
+        if end.full || self.target == Some(last_header.hash) {
             return None;
         }
 

@@ -1,10 +1,14 @@
 //! Fetching headers: which blocks does a peer have that we lack?
 //!
-//! One peer is asked at a time, and the request goes through these states ([`HeaderRequestStage`]):
-//! `Find`, where does your chain leave ours? `Above`, which headers follow from there? `Checking`,
-//! the answer is here, and some of it is checked in each event. Then `Above` again for the next
-//! headers, until the peer has no more. When too many headers are ahead of our chain, the request
-//! is `WindowFull`: it waits until their bodies have come, but only for a while.
+//! One peer is asked at a time, and the request goes through these stages ([`HeaderRequestStage`]):
+//!
+//! 1. `Find`: we ask where the peer's chain leaves ours.
+//! 2. `Above`: we ask for the headers that follow from there.
+//! 3. `Checking`: the answer is here, and a part of it is checked in each event.
+//!
+//! Then comes `Above` again for the next headers, until the peer has no more. When too many headers
+//! are ahead of our chain, the request is `WindowFull`: it waits until their bodies have come, but
+//! only for a while.
 //!
 //! Usually the request ends with the peer's last header. But hostile members can fill the tree with
 //! heavy chains. The headers of the next peer would then push out the honest ones that we have just
@@ -16,8 +20,8 @@
 //! Headers up to a certified block are fetched with the same request, but checked in another way
 //! (`segments.rs`).
 //!
-//! Why not always wait for the bodies: one withheld body would hold up all headers. Why not a share
-//! of the tree per member: an honest chain may exceed it.
+//! We do not always wait for the bodies, because one withheld body would hold up all headers. Nor
+//! does each member get a fixed share of the tree, because an honest chain may exceed that share.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -255,14 +259,14 @@ impl Sync {
         while ctx.budget.left_for(SignatureConsumer::Headers) > 0 {
             let Some(header) = left.pop_front().map(Rc::new) else { break };
             ctx.budget.spend(1);
-            let next = header.point();
-            if next.height != above.height.next() || header.header.previous != above.hash {
+            let point = header.point();
+            if point.height != above.height.next() || header.header.previous != above.hash {
                 return Some((from, ByeReason::Invalid));
             }
-            *above = next;
+            *above = point;
 
-            let verdict = match chain.add_fetched(ctx.now, header, &mut request.unvouched, &ctx.db)
-            {
+            let added = chain.add_fetched(ctx.now, header, &mut request.unvouched, &ctx.db);
+            let verdict = match added {
                 Some(verdict) => verdict,
                 // The peer's chain ends here, so no voucher can come any more.
                 None if left.is_empty() && !*full => HeaderVerdict::Surplus,

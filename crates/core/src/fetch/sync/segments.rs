@@ -52,7 +52,7 @@ impl Sync {
         inputs: &SyncInputs,
         peers: &mut Peers,
     ) {
-        let Some((from, next)) = inputs.chain.unproven(&ctx.db) else { return };
+        let Some((from, next_seal)) = inputs.chain.unproven(&ctx.db) else { return };
         self.skeleton.retain(|point| point.height > from.height);
         let known = self.skeleton.iter().rev().find(|point| inputs.chain.knows(point, &ctx.db));
         let above = known.copied().unwrap_or(from.point());
@@ -63,7 +63,7 @@ impl Sync {
         let mut holders = Vec::new();
         for peer in peers.ready() {
             let shows_block =
-                peer.tip.is_some_and(|tip| may_have_headers_up_to(&tip, &next, inputs.chain));
+                peer.tip.is_some_and(|tip| may_have_headers_up_to(&tip, &next_seal, inputs.chain));
             let is_pruned = peer
                 .has_blocks_from
                 .is_some_and(|floor| pruned::may_lack_block(floor, above.height));
@@ -163,17 +163,17 @@ impl Sync {
         }
 
         let end = points.last().map_or(above.height, |point| point.height);
-        let mut seal = chain.unproven(&ctx.db).map(|(_, next)| next);
-        while let Some(next) = seal
-            && next.height <= end
+        let mut next_seal = chain.unproven(&ctx.db).map(|(_, seal)| seal);
+        while let Some(seal) = next_seal
+            && seal.height <= end
         {
-            if let Some(position) = position_in_batch(&next.point(), above, points) {
-                if points[position] != next.point() {
+            if let Some(position) = position_in_batch(&seal.point(), above, points) {
+                if points[position] != seal.point() {
                     return BatchProof::Conflict;
                 }
                 proven = proven.max(position + 1);
             }
-            seal = chain.seal_after(next.index, &ctx.db);
+            next_seal = chain.seal_after(seal.index, &ctx.db);
         }
 
         if proven > 0 { BatchProof::Prefix(proven) } else { BatchProof::Unproven }
@@ -188,9 +188,9 @@ fn position_in_batch(point: &Point, above: &Point, batch: &[Point]) -> Option<us
 
 /// Whether a peer with this tip may have the headers up to a certified or listed block. For a
 /// listed one the peer need not show the seal, because perhaps nobody has a certificate for it.
-fn may_have_headers_up_to(tip: &Tip, next: &Checkpoint, chain: &Chain) -> bool {
-    tip.point.height >= next.height
-        && (tip.seal.index >= next.index || chain.network().listed(next.index).is_some())
+fn may_have_headers_up_to(tip: &Tip, seal: &Checkpoint, chain: &Chain) -> bool {
+    tip.point.height >= seal.height
+        && (tip.seal.index >= seal.index || chain.network().listed(seal.index).is_some())
 }
 
 /// The points of these headers, if each is the parent of the next and the first is a child of

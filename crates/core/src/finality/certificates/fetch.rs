@@ -44,8 +44,8 @@ pub(crate) struct SealFetcher {
     page: Option<SealPage>,
     peer_lottery: Lottery,
     backoff: Backoff,
-    /// Members whom we need not ask for an older seal: we have asked them, or wanted none when they
-    /// came.
+    /// Members whom we need not ask for an older seal, because we have asked them already, or
+    /// lacked no such seal when they connected.
     already_asked: BTreeSet<(PeerId, OlderSeal)>,
     /// The index of a restart that we follow although it is void. Others may have a certificate for
     /// it, which we would never meet, since we ask only for the seals after ours.
@@ -156,10 +156,10 @@ impl SealFetcher {
     }
 
     fn give_up_late_request(&mut self, peers: &mut Peers, now: Monotonic) {
-        if let Some(late) =
-            self.request.take_if(|request| now.since(request.sent) >= self.answer_timeout_ms)
-        {
-            self.penalize_and_back_off(peers, late.peer, now);
+        let late_request =
+            self.request.take_if(|request| now.since(request.sent) >= self.answer_timeout_ms);
+        if let Some(request) = late_request {
+            self.penalize_and_back_off(peers, request.peer, now);
         }
     }
 
@@ -240,10 +240,12 @@ impl Certificates {
         let replaces_voters =
             self.next_listed_checkpoint().is_some_and(|listed| listed.voters.is_some());
         if !replaces_voters {
-            if self.ask_for_contested_seal(ctx, peers) {
+            let has_asked = self.ask_for_contested_seal(ctx, peers);
+            if has_asked {
                 return;
             }
-            if self.ask_for_newer_seals(ctx, peers) {
+            let has_asked = self.ask_for_newer_seals(ctx, peers);
+            if has_asked {
                 return;
             }
         }
@@ -297,7 +299,7 @@ impl Certificates {
     /// we do not hold. False when there is no such member.
     fn ask_for_contested_seal(&mut self, ctx: &mut EventContext, peers: &Peers) -> bool {
         let Some(index) = self.fetch.contested_index else { return false };
-        if !(SealIndex(1)..=self.last.index).contains(&index) {
+        if index == SealIndex::GENESIS || index > self.last.index {
             return false;
         }
 
@@ -437,17 +439,17 @@ impl Certificates {
     }
 
     /// Checks up to `most` signatures of the next seals in one batch, as long as the voters stay
-    /// the same. In a small network one certificate has too few for that to pay.
+    /// the same. In a small network one certificate has too few signatures for a batch to pay off.
     fn check_signatures_ahead(&self, most: usize) {
         let Some(page) = &self.fetch.page else { return };
         let certificates = page.unverified.iter().map(|seal| &seal.certificate);
         let following = (self.last.index + 1).through(SealIndex::MAX);
-        let next = certificates.zip(following).take_while(|(certificate, index)| {
+        let next_certificates = certificates.zip(following).take_while(|(certificate, index)| {
             certificate.checkpoint.index == *index
                 && certificate.checkpoint.signers == self.last.voters
                 && certificate.signatures.len() < most
         });
-        let votes = next
+        let votes = next_certificates
             .take(SEALS_PER_EVENT_MAX)
             .flat_map(|(certificate, _)| self.electorate.votes(certificate, Step::Commit));
         let batch = votes.skip(page.verified_signatures).take(most);
