@@ -4,10 +4,10 @@
 //! could change nothing is dropped before that. Votes of later views are limited as well, before
 //! and after their signatures are verified (`rate_limit.rs`).
 //!
-//! We drop a vote that we already hold, and further conflicting votes of a voter that we have caught
-//! signing twice. Where proposers forge, we also drop the prepares beyond a quorum. A vote of
-//! another view than the present one is taken only if `voter_votes.rs` would keep it, or if it is
-//! the first sign that its voter has reached that view.
+//! We drop a vote that we already hold, and further conflicting votes of a voter that we have
+//! caught signing twice. Where proposers forge, we also drop the prepares beyond a quorum. A vote
+//! of another view than the present one is taken only if `voter_votes.rs` would keep it, or if it
+//! is the first sign that its voter has reached that view.
 
 use super::OpenInstance;
 use crate::consensus::voter_votes::IndexedVote;
