@@ -41,7 +41,7 @@ use crate::types::watch::AHEAD_MS;
 const RECORD_INTERVAL_MIN_MS: u64 = 10_000;
 /// For so long after it was signed, a record may still be on its way to other members.
 const RECORD_NEWS_MS: u64 = 10 * 60_000;
-/// A hint has the three hosts of a record, and a new IPv4 address.
+/// The most hosts that we take from a hint: the three of a record, and a new IPv4 address.
 const HINTED_HOSTS_MAX: usize = 4;
 
 /// The newest record of each member.
@@ -253,12 +253,12 @@ impl AddressBook {
         opened_at: Timestamp,
         (key, network, verifier): Identity,
     ) {
-        let last = self.record_signed_at(&key.public());
+        let signed_at = self.record_signed_at(&key.public());
         // A record from a time when our clock was ahead has been ignored by all others.
-        let is_ignored = last > ctx.now.wall.plus(AHEAD_MS);
-        let is_outdated =
-            self.hosts_of(&key.public()) != hosts || last < opened_at && opened_at <= ctx.now.wall;
-        let is_due = is_outdated && ctx.now.wall >= last.plus(RECORD_INTERVAL_MIN_MS);
+        let is_ignored = signed_at > ctx.now.wall.plus(AHEAD_MS);
+        let has_port_opened_since = signed_at < opened_at && opened_at <= ctx.now.wall;
+        let is_outdated = self.hosts_of(&key.public()) != hosts || has_port_opened_since;
+        let is_due = is_outdated && ctx.now.wall >= signed_at.plus(RECORD_INTERVAL_MIN_MS);
         if !hosts.is_empty() && (is_due || is_ignored) {
             let record = PeerRecord::sign(key, hosts, ctx.now.wall, network, verifier);
             self.store(ctx, record, None, network);

@@ -4,7 +4,7 @@
 //! wait has a deadline, every peer has a budget, and before anything else a peer must prove its key
 //! in its hello. A peer that sends what no honest node sends is *banned*: for a few minutes we do
 //! not dial it, and refuse its hello. The plan of the round says whom we dial (our *dial list*).
-//! What peers say about blocks and messages is other machines' business.
+//! What peers say about blocks and messages is handled elsewhere.
 
 mod bans;
 mod budget;
@@ -63,7 +63,7 @@ pub use eviction::{MemberIps, choose_evicted_stranger};
 pub use peer::Peer;
 pub use reliability::{ClosedPeer, Lottery, answer_ms};
 
-/// For how many seals a peer that has asked us for votes gets those of others passed on.
+/// After a peer has asked us for votes, we forward other voters' votes to it for this many seals.
 const VOTE_REQUEST_MEMORY_SEALS: u64 = 64;
 /// A new connection must send its hello within this time.
 const HELLO_TIMEOUT_MS: u64 = 10_000;
@@ -252,9 +252,10 @@ impl Peers {
         self.patience.factor(now)
     }
 
-    /// Whether more than a third of our connected members answer late, in a large network. Then they
-    /// or we have too much to do, and silence means nothing. Those with open ports are also counted
-    /// alone: an idle board answers at once, although all that it passes on is stuck at one of them.
+    /// Whether more than a third of our connected members answer late, in a large network. Then
+    /// they or we have too much to do, and silence means nothing. The members with open ports are
+    /// also counted as a group of their own: an idle board answers at once, even if all that it
+    /// passes on is stuck at such a member.
     pub(crate) fn is_overloaded(&self, now: Monotonic) -> bool {
         let with_open_port = self.masternodes().filter(|peer| peer.has_open_port() == Some(true));
         self.is_large_network()
@@ -529,7 +530,7 @@ impl Peers {
         count: usize,
     ) -> bool {
         match count.checked_sub(1) {
-            Some(further) => self.charge(ctx, id, further as u64 * BYTES_PER_BUDGET_UNIT),
+            Some(after_first) => self.charge(ctx, id, after_first as u64 * BYTES_PER_BUDGET_UNIT),
             None => true,
         }
     }
@@ -546,8 +547,8 @@ impl Peers {
         ctx.out.send(id, PeerMessage::Pong { nonce, clock: ctx.now.wall });
     }
 
-    /// Answers a ping while our clock is not set, so that it has no say about the peer's (§3). The
-    /// first pong says that.
+    /// Answers a ping while our clock is not set. An extra pong with the inverted nonce comes
+    /// first, and tells the peer not to judge its own clock by ours (§3).
     pub(crate) fn ping_with_unset_clock(&self, ctx: &mut EventContext, id: PeerId, nonce: u64) {
         ctx.out.send(id, PeerMessage::Pong { nonce: !nonce, clock: ctx.now.wall });
         self.ping(ctx, id, nonce);
@@ -578,7 +579,7 @@ impl Peers {
 
         let is_large_network = self.is_large_network();
         let patience = self.patience(ctx.now.mono);
-        let mut due = self.next_pings_at;
+        let mut next_tick_at = self.next_pings_at;
         let mut timed_out = Vec::new();
         for peer in self.peers.values_mut() {
             if let Some(pings) = &pings
@@ -601,7 +602,7 @@ impl Peers {
             if deadline <= ctx.now.mono {
                 timed_out.push(peer.id);
             } else {
-                due = due.min(deadline);
+                next_tick_at = next_tick_at.min(deadline);
             }
         }
 
@@ -620,10 +621,11 @@ impl Peers {
             self.close(ctx, id, ByeReason::Rotation);
         }
 
-        if let Some(mesh_due) = self.tick_mesh(ctx) {
-            due = due.min(mesh_due);
+        if let Some(next_mesh_tick_at) = self.tick_mesh(ctx) {
+            next_tick_at = next_tick_at.min(next_mesh_tick_at);
         }
-        self.next_tick_at = due.min(self.dial(ctx));
+        let next_dial_at = self.dial(ctx);
+        self.next_tick_at = next_tick_at.min(next_dial_at);
     }
 
     /// Returns the connections that either side has ended since the last call.
@@ -788,18 +790,18 @@ impl Peers {
             .values()
             .filter_map(|peer| Some((peer.id, self.is_member(&peer.address?, state))))
             .collect();
-        let mut new = Vec::new();
+        let mut new_masternodes = Vec::new();
         for (id, masternode) in members {
             let Some(peer) = self.peers.get_mut(&id) else { continue };
             if masternode && !peer.masternode {
-                new.push(id);
+                new_masternodes.push(id);
             }
             if masternode != peer.masternode {
                 self.change_count += 1;
             }
             peer.masternode = masternode;
         }
-        new
+        new_masternodes
     }
 
     /// Whether we treat this address as a member's. That includes a member that the newest seal has
@@ -827,11 +829,15 @@ impl Peers {
     /// `new` itself is gone.
     ///
     /// There are three kinds, each with its own limit, so that none can take what another needs:
-    /// peers that have not said who they are, observers, and masternodes. Of masternodes we keep
-    /// those that have us on their dial list: the lottery decides who these are, so that nobody can
-    /// be on many lists by wanting to. At a launch the founders are on all lists. So among those we
-    /// keep the active members, since blocks and seals depend on them. Before all of these, a reader
-    /// keeps the other readers.
+    /// peers that have not said who they are, observers, and masternodes.
+    ///
+    /// Among masternodes, we prefer to keep these, in this order:
+    ///
+    /// 1. The other readers, if we are a reader.
+    /// 2. Those that have us on their dial list. The lottery decides who they are, so nobody can
+    ///    choose to be on many lists.
+    /// 3. Active members, since blocks and seals depend on them. This matters at a launch, when the
+    ///    founders are on all lists.
     fn evict_if_over_limit(&mut self, ctx: &mut EventContext, new: PeerId) -> bool {
         let Some(peer) = self.peers.get(&new) else { return false };
         let Some(kind) = InboundKind::of(peer) else { return true };

@@ -99,11 +99,11 @@ impl Reachability {
         has_changed
     }
 
-    /// The hosts at which we can be reached. `last` are those of our last record.
-    pub(crate) fn hosts(&self, peers: &Peers, last: &[HostPort]) -> Vec<HostPort> {
+    /// The hosts at which we can be reached. `announced` are the hosts of our last record.
+    pub(crate) fn hosts(&self, peers: &Peers, announced: &[HostPort]) -> Vec<HostPort> {
         let name = self.public.iter().filter(|host| host.name().is_some()).cloned();
         let endpoints =
-            Family::BOTH.into_iter().filter_map(|family| self.endpoint(family, peers, last));
+            Family::BOTH.into_iter().filter_map(|family| self.endpoint(family, peers, announced));
         name.chain(endpoints.map(HostPort::Ip)).collect()
     }
 
@@ -260,7 +260,7 @@ impl Reachability {
     }
 
     /// Our endpoint in one family, by the rules at the top of this file.
-    fn endpoint(&self, family: Family, peers: &Peers, last: &[HostPort]) -> Option<Endpoint> {
+    fn endpoint(&self, family: Family, peers: &Peers, last_hosts: &[HostPort]) -> Option<Endpoint> {
         let configured = self.public.as_ref().and_then(|host| endpoint_in_family(host, family));
         let is_valid = configured.is_some() && !self.move_check.has_moved;
         if is_valid || !self.listen.listening_families().any(|listening| listening == family) {
@@ -273,7 +273,10 @@ impl Reachability {
         let announced = if has_lost_family {
             None
         } else {
-            last.iter().find_map(|host| endpoint_in_family(host, family)).map(|last| last.ip)
+            last_hosts
+                .iter()
+                .find_map(|host| endpoint_in_family(host, family))
+                .map(|endpoint| endpoint.ip)
         };
 
         let witnesses = self.tally_observed_own_ips(family, peers);

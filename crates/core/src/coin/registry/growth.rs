@@ -30,7 +30,8 @@ impl Growth {
         }
     }
 
-    /// `None` if the date leaves it open, and we have not watched for long enough.
+    /// Whether the ledger is fresh. `None` if the date of its tip does not decide that, and we have
+    /// not watched its height for long enough.
     pub(super) fn is_fresh(self, tip: &LedgerTip, now: Now, round_ms: u64) -> Option<bool> {
         let longest_pause = tip.longest_pause_ms(round_ms);
         if now.wall.since(tip.mined_at) <= longest_pause {

@@ -1,9 +1,9 @@
 //! Bans: peers to which we do not talk for a while, because of what they did.
 //!
-//! A stranger can make up a new key for each connection, a masternode cannot: its key is
-//! registered, and that costs collateral. So a full list forgets strangers first. Otherwise a
-//! masternode that was banned could have itself pushed out of the list by a thousand keys made up
-//! for that.
+//! A stranger can make up a new key for each connection. A masternode cannot: its key is
+//! registered, and that costs collateral. So when the list of bans is full, strangers are forgotten
+//! first. Otherwise a banned masternode could push itself out of the list by having a thousand
+//! made-up keys banned.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -22,7 +22,8 @@ impl Peers {
         let with_set_clock = self.masternodes().filter(|peer| peer.has_set_clock());
         let mut offsets: Vec<i64> =
             with_set_clock.filter_map(|peer| peer.clock_offset_ms(now)).collect();
-        // Of two friends whose clocks differ, each would yield to the other, and nobody would alert.
+        // Among friends, one other clock is not enough. Of two members whose clocks differ, each
+        // would yield to the other, and nobody would alert.
         let needed = if self.network.source == Source::Ledger { 1 } else { 2 };
         if offsets.len() < needed {
             return 0;
@@ -31,7 +32,13 @@ impl Peers {
         offsets.sort_unstable();
         let lower_median = offsets[(offsets.len() - 1) / 2];
         let upper_median = offsets[offsets.len() / 2];
-        0.clamp(lower_median, upper_median)
+        if lower_median > 0 {
+            lower_median
+        } else if upper_median < 0 {
+            upper_median
+        } else {
+            0
+        }
     }
 
     /// Whether our clock is ahead of more than half of the dial list by more than a slot (§3).
@@ -53,7 +60,8 @@ impl Peers {
     /// while too few of them have told us their time.
     pub(crate) fn clock_lead_ms(&self, now: Now) -> Option<u64> {
         let (low, _) = self.majority_clock_bounds;
-        Some(u64::try_from(now.wall_offset_ms() - low?).unwrap_or(0))
+        let lead_ms = now.wall_offset_ms() - low?;
+        Some(u64::try_from(lead_ms).unwrap_or(0))
     }
 
     /// Runs whenever a clock, the dial list or a connection has changed. Our clock counts as wrong

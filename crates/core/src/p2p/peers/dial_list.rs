@@ -103,7 +103,8 @@ impl Peers {
             .collect();
         registered.retain(|endpoint| endpoint.is_dialable() && !drawn.contains(endpoint));
         while drawn.len() < REGISTERED_ENTRY_POINTS && !registered.is_empty() {
-            drawn.push(registered.swap_remove(self.rng.index(registered.len())));
+            let index = self.rng.index(registered.len());
+            drawn.push(registered.swap_remove(index));
         }
         self.dialler.registered_entry_points = drawn;
         self.next_tick_at = Monotonic(0);
@@ -164,7 +165,7 @@ impl Peers {
         let connections = Connections {
             members: self.masternodes().count(),
             // A member with the only open port cannot dial us when it returns, so we keep trying.
-            is_split: is_partitioned || self.is_small_network() && !self.reaches_open_port(),
+            is_split: is_partitioned || (self.is_small_network() && !self.reaches_open_port()),
             is_small_network: self.is_small_network(),
             expects_closed_ports: self.expects_closed_ports(),
             is_unwanted: &|key| {

@@ -278,10 +278,10 @@ impl Dialler {
             hosts.filter(|host| host.name() == Some(name)).cloned().collect();
         // New addresses take over the backoff of the old ones. Otherwise a name server could reset
         // it with each answer.
-        let waits = self
+        let backoffs_ms = self
             .endpoints(&hosts)
             .filter_map(|endpoint| Some(self.attempts.get(&endpoint)?.backoff_ms));
-        let wait_ms = waits.max().unwrap_or(0);
+        let wait_ms = backoffs_ms.max().unwrap_or(0);
         self.dns_cache.on_resolved(name, ips);
         for endpoint in hosts.iter().flat_map(|host| self.dns_cache.endpoints(host)) {
             self.attempts.entry(endpoint).or_insert_with(|| DialHistory::with_backoff(wait_ms));
@@ -306,9 +306,9 @@ impl Dialler {
         self.attempts.values_mut().for_each(DialHistory::reset_backoff);
     }
 
-    /// Whether we keep a connection that we have dialled, when this key answers. At the endpoint of
-    /// a target it must be a target, or a member could have us connect to whomever it likes. It may
-    /// be another target, as when two boards have swapped their addresses.
+    /// Whether we keep a connection that we have dialled, when this key answers. If we dialled the
+    /// endpoint of a target, the key must be a target's, or a member could have us connect to
+    /// whomever it likes. It may be another target's, as when two boards have swapped addresses.
     pub(crate) fn is_key_acceptable_at(&self, endpoint: &Endpoint, key: &PublicKey) -> bool {
         self.targets().any(|target| target.key == *key)
             || self.entry_points().any(|entry| entry == *endpoint)
@@ -411,7 +411,7 @@ impl Dialler {
         let needs_entry_points =
             !expects_closed_ports && self.needs_entry_points(|key| keys.contains_key(key));
 
-        let mut old = Vec::new();
+        let mut obsolete = Vec::new();
         for peer in peers.values() {
             if !peer.dialled || !peer.is_ready() || peer.on_dial_list {
                 continue;
@@ -419,11 +419,11 @@ impl Dialler {
             let is_needed = self.targets().any(|target| peer.key == Some(target.key))
                 || (needs_entry_points && self.entry_points().any(|entry| entry == peer.endpoint));
             if !is_needed {
-                old.push(peer.id);
+                obsolete.push(peer.id);
             }
         }
-        old.truncate(old.len().saturating_sub(missing));
-        old
+        obsolete.truncate(obsolete.len().saturating_sub(missing));
+        obsolete
     }
 
     /// Begins the dials and lookups that are due. Returns when to call again.
@@ -433,14 +433,14 @@ impl Dialler {
         connections: &Connections,
         out: &mut Outbox,
     ) -> Monotonic {
-        let mut next =
+        let mut wake_at =
             self.close_old_targets_at.filter(|at| *at > now).unwrap_or(now.plus(BACKOFF_MAX_MS));
 
         let missing = self.targets().filter(|target| !(connections.is_unwanted)(&target.key));
         for target in missing.cloned().collect::<Vec<_>>() {
             let next_lookup =
                 self.start_dns_lookups(&target.hosts, Some(target.key), now, connections, out);
-            next = next.min(next_lookup);
+            wake_at = wake_at.min(next_lookup);
 
             // If we dialled two endpoints of one member at once, we might close one connection as a
             // duplicate, and the member the other.
@@ -456,7 +456,7 @@ impl Dialler {
                 Some(first) if first.due <= now => {
                     self.begin_dial(&first, Some(target.key), now, out)
                 }
-                Some(first) => next = next.min(first.due),
+                Some(first) => wake_at = wake_at.min(first.due),
                 None => {}
             }
         }
@@ -469,12 +469,12 @@ impl Dialler {
         if !are_missing_members_normal && self.needs_entry_points(connections.is_unwanted) {
             let hosts = self.configured_entry_points.clone();
             let next_lookup = self.start_dns_lookups(&hosts, None, now, connections, out);
-            next = next.min(next_lookup);
+            wake_at = wake_at.min(next_lookup);
             if let Some(next_dial) = self.dial_entry_points(now, connections, out) {
-                next = next.min(next_dial);
+                wake_at = wake_at.min(next_dial);
             }
         }
-        next
+        wake_at
     }
 
     /// Whether the last dial to some endpoint has found a node of another network or protocol
@@ -563,15 +563,15 @@ impl Dialler {
         out: &mut Outbox,
     ) -> Monotonic {
         let is_urgent = self.is_in_minority_partition(connections);
-        let mut next = Monotonic(u64::MAX);
+        let mut next_lookup = Monotonic(u64::MAX);
         for name in hosts.iter().filter_map(HostPort::name) {
             if self.dns_cache.due(name, &owner, is_urgent) <= now {
                 self.dns_cache.record_lookup(name, owner, now);
                 out.resolve(name.clone(), owner);
             }
-            next = next.min(self.dns_cache.due(name, &owner, is_urgent));
+            next_lookup = next_lookup.min(self.dns_cache.due(name, &owner, is_urgent));
         }
-        next
+        next_lookup
     }
 
     /// When an endpoint may be dialled next. `None` while we have a connection or a probe there.

@@ -46,15 +46,16 @@ pub fn choose_evicted_stranger<T: Copy>(
     connections: impl DoubleEndedIterator<Item = (T, IpAddr)>,
     members: &MemberIps,
 ) -> Option<T> {
-    let mut newer: BTreeMap<IpAddr, usize> = BTreeMap::new();
-    let newest_first = connections.rev().map(|(id, ip)| {
-        let newer = newer.entry(ip).or_default();
-        *newer += 1;
-        (id, ip, members.get(&ip).is_some_and(|registered| *newer <= *registered))
-    });
-    let mut connections: Vec<(T, IpAddr, bool)> = newest_first.collect();
-    connections.reverse();
-    choose_evicted(&connections)
+    let mut count_by_ip: BTreeMap<IpAddr, usize> = BTreeMap::new();
+    let mut ranked: Vec<(T, IpAddr, bool)> = Vec::new();
+    for (id, ip) in connections.rev() {
+        let count = count_by_ip.entry(ip).or_default();
+        *count += 1;
+        let is_protected = members.get(&ip).is_some_and(|registered| *count <= *registered);
+        ranked.push((id, ip, is_protected));
+    }
+    ranked.reverse();
+    choose_evicted(&ranked)
 }
 
 #[cfg(test)]

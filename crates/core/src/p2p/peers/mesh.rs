@@ -77,7 +77,8 @@ pub(crate) struct Mesh {
     /// Whether we are a member, and there are at most [`FULL_MESH_MEMBERS_MAX`]. Then all others
     /// are targets of the dialler.
     is_small_network: bool,
-    /// Whether we are one of more members than that, on a network with a PoW ledger.
+    /// Whether we are a member of a network with a PoW ledger that has more than
+    /// [`FULL_MESH_MEMBERS_MAX`] members.
     is_large_network: bool,
     is_port_open: Option<bool>,
     /// Whether our owner pays for traffic. Then we relay for nobody.
@@ -220,10 +221,11 @@ impl Peers {
         channel: Hash,
     ) {
         let Some(PendingRelay { relayed, endpoint, .. }) = self.mesh.pending.remove(&ticket) else {
-            return ctx.out.close(id, ByeReason::Timeout);
+            ctx.out.close(id, ByeReason::Timeout);
+            return;
         };
-        let mut peer =
-            Peer::new(id, endpoint, self.own_key < relayed.member, channel, ctx.now.mono);
+        let is_dialler = self.own_key < relayed.member;
+        let mut peer = Peer::new(id, endpoint, is_dialler, channel, ctx.now.mono);
         peer.relayed = Some(relayed);
         self.add(ctx, peer);
     }
@@ -241,12 +243,12 @@ impl Peers {
         self.announce_port(ctx);
         let now = ctx.now.mono;
         self.mesh.pending.retain(|_, pending| now < pending.expires_at);
-        let due = [
+        let wake_times = [
             self.ask_for_relays(ctx),
             self.hole_punch_relayed_peers(ctx),
             self.punch_at_rendezvous(ctx),
         ];
-        due.into_iter().flatten().min()
+        wake_times.into_iter().flatten().min()
     }
 
     /// While no open port is within reach, dials the missing members at times and ports that follow
@@ -278,9 +280,9 @@ impl Peers {
 
         let is_urgent = self.is_partitioned || !self.ready().any(|peer| peer.masternode);
         let every_ms = if is_urgent { RENDEZVOUS_INTERVAL_MS } else { SLOW_RENDEZVOUS_INTERVAL_MS };
-        let next = Timestamp((now.0 / every_ms + 1) * every_ms);
-        self.mesh.next_rendezvous_at = Some(next);
-        Some(ctx.now.mono.plus(next.since(now)))
+        let next_rendezvous = Timestamp((now.0 / every_ms + 1) * every_ms);
+        self.mesh.next_rendezvous_at = Some(next_rendezvous);
+        Some(ctx.now.mono.plus(next_rendezvous.since(now)))
     }
 
     fn announce_port(&mut self, ctx: &mut EventContext) {
@@ -442,7 +444,7 @@ impl Peers {
     fn hole_punch_relayed_peers(&mut self, ctx: &mut EventContext) -> Option<Monotonic> {
         let now = ctx.now.mono;
         self.mesh.punch_quota_full_at.retain(|_, full_at| now < *full_at);
-        let mut next: Option<Monotonic> = None;
+        let mut earliest: Option<Monotonic> = None;
         for peer in self.peers.values_mut() {
             let Some(since) = peer.ready_since() else { continue };
             let Some(relayed) = &mut peer.relayed else { continue };
@@ -463,10 +465,10 @@ impl Peers {
                 }
             }
 
-            let due = since.plus(relayed.next_punch_ms());
-            next = Some(next.map_or(due, |next| next.min(due)));
+            let punch_at = since.plus(relayed.next_punch_ms());
+            earliest = Some(earliest.map_or(punch_at, |earliest| earliest.min(punch_at)));
         }
-        next
+        earliest
     }
 }
 

@@ -1,5 +1,6 @@
 //! Remembers the members that were refused because their release is too old (`docs/protocol.md`
-//! §11). Such a node cannot be told why, so our owner is, and so is its owner if we are its watcher.
+//! §11). We cannot tell such a node why it is refused. So we tell our own owner, and also the
+//! node's owner if we are its watcher.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +9,11 @@ use crate::types::key::PublicKey;
 
 /// The most members that are remembered. A reader of a large network may meet all of them.
 const MEMBERS_MAX: usize = 1_024;
-/// A refused node dials again and again. One that has not for this long is off.
+/// A refused node dials again and again. If it has not dialled for this long, we take it to be
+/// switched off, and forget it.
 const MEMORY_MS: u64 = DAY_MS;
 
-/// The version of each refused member, and when it has last shown that.
+/// The version of each refused member, and when its last hello arrived.
 #[derive(Default)]
 pub(super) struct OutdatedMembers(BTreeMap<PublicKey, (u32, Monotonic)>);
 

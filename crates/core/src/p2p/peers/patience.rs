@@ -1,9 +1,9 @@
 //! Stretches the time limits of connections while they keep running out.
 //!
-//! A time-out throws a connection away, and the next one costs a handshake and a greeting. If the
-//! cause is a lack of CPU time, that makes it worse. So each time-out makes the next ones longer, as
-//! in Lifeguard (Dadgar, Phillips and Currey 2018). The first one comes as soon as ever, and so does
-//! TCP's, which is what notices a board without power.
+//! A time-out throws a connection away, and the next connection costs a handshake and a greeting.
+//! If the cause is a lack of CPU time, that makes it worse. So each time-out makes the following
+//! limits longer, as in Lifeguard (Dadgar, Phillips and Currey 2018). The first time-out is not
+//! delayed. Neither is TCP's own, which is what notices a board without power.
 
 use crate::types::clock::Monotonic;
 

@@ -116,7 +116,7 @@ struct Activity {
     clock_offset: Option<i128>,
     /// Whether the peer has said that the clock in its last pong was not set.
     is_clock_unset: bool,
-    /// Whether it has said the same about the pong that we await.
+    /// Whether the peer has said that the clock in the pong that we await is not set.
     is_next_clock_unset: bool,
 }
 
@@ -309,10 +309,10 @@ impl Peer {
 
         // The peer has read its clock at some moment of the round trip. After a freeze, the middle
         // can be so far off that we would distrust our own clock, and stop signing.
-        let least = i128::from(clock) - i128::from(now.mono.0);
+        let lowest_offset = i128::from(clock) - i128::from(now.mono.0);
         let margin = i128::from(USUAL_ROUND_TRIP_MS_MAX / 2);
-        let possible = least - margin..=least + i128::from(round_trip) + margin;
-        let mut offset = least + i128::from(round_trip / 2);
+        let possible = lowest_offset - margin..=lowest_offset + i128::from(round_trip) + margin;
+        let mut offset = lowest_offset + i128::from(round_trip / 2);
         if round_trip > USUAL_ROUND_TRIP_MS_MAX {
             // We prefer the earlier measurement, or else our own clock, if this pong allows it.
             if let Some(earlier) = self.activity.clock_offset

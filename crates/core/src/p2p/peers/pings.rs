@@ -15,7 +15,8 @@ use crate::types::network::{Network, Source};
 /// A peer is pinged every half slot, within these bounds.
 const INTERVAL_MIN_MS: u64 = 5_000;
 const INTERVAL_MAX_MS: u64 = 20_000;
-/// Our two clocks drift apart, so the time for pings can come twice within a moment.
+/// The least time between two pings to one peer. Our wall clock and our monotonic clock drift
+/// apart, so the time for pings can come twice within a moment.
 const GAP_MIN_MS: u64 = 250;
 /// How much earlier we ping when it is our turn.
 const TURN_LEAD_MS: u64 = 1_000;
@@ -24,7 +25,7 @@ const TURN_LEAD_MS: u64 = 1_000;
 pub(super) struct PingTime {
     now: Monotonic,
     interval_ms: u64,
-    /// 0 if members do not take turns.
+    /// [`TURN_LEAD_MS`], or 0 if members do not take turns.
     lead_ms: u64,
     /// The time of day, moved so that an interval begins with its early pings.
     shifted_ms: u64,
@@ -37,6 +38,7 @@ impl PingTime {
         PingTime { now: now.mono, interval_ms, lead_ms, shifted_ms: now.wall.plus(lead_ms).0 }
     }
 
+    /// When the next pings are sent.
     pub(super) fn next(&self) -> Monotonic {
         let until_ms = if self.is_early() { self.lead_ms } else { self.interval_ms };
         self.now.plus(until_ms - self.shifted_ms % self.interval_ms)

@@ -19,11 +19,11 @@ use crate::types::peer_record::{AddressMessage, PortState};
 
 /// The most probes under way. They must leave room for our own dials.
 const CONCURRENT_PROBES_MAX: usize = 8;
-/// A member has to wait this long between two requests for one family. While half of the probes are
-/// taken, it has to wait much longer: so members that ask all the time leave the other half to
-/// those that ask rarely. The long pause also holds for any other address than the one from which
-/// it asks, since that may be the address of a victim.
+/// A member has to wait this long between two requests for one address family.
 const PROBE_COOLDOWN_MS: u64 = 5_000;
+/// A member has to wait this long while half of the probes are taken, so that members that ask all
+/// the time leave the other half to those that ask rarely. This pause also holds if it asks for
+/// another address than the one from which it is connected, since that may be a victim's.
 const BUSY_PROBE_COOLDOWN_MS: u64 = 4 * 60_000;
 
 /// The probes under way, and recent requests.
@@ -93,7 +93,9 @@ impl Peers {
     pub(super) fn on_probe_hello(&mut self, ctx: &mut EventContext, id: PeerId, hello: &Hello) {
         let Some(peer) = self.peers.get(&id) else { return };
         let endpoint = peer.endpoint;
-        let is_signed = hello.is_signed(&self.network.id(), (&peer.channel, false), &self.verifier);
+        let dialled_by_peer = false;
+        let connection = (&peer.channel, dialled_by_peer);
+        let is_signed = hello.is_signed(&self.network.id(), connection, &self.verifier);
         self.end_probe(ctx, endpoint, |asker| {
             let is_asker = is_signed && *asker == hello.key;
             Some(if is_asker { PortState::Open } else { PortState::OtherNode })

@@ -102,11 +102,11 @@ impl Reliability {
     fn record_success(&mut self, peer: &Peer) {
         let score = self.failure_score(peer);
         let Some(key) = peer.key else { return };
-        let less = score.saturating_sub(score / 8 + 1);
-        if less == 0 && peer.masternode {
+        let lowered = score.saturating_sub(score / 8 + 1);
+        if lowered == 0 && peer.masternode {
             self.failure_scores.remove(&key);
         } else {
-            self.set(key, less);
+            self.set(key, lowered);
         }
     }
 }

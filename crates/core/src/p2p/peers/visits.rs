@@ -6,8 +6,8 @@
 //! says before its hello that it only *visits*. Neither side then counts the other among its peers,
 //! and only questions and answers pass.
 //!
-//! If one side comes to need the other as a peer, it greets it after all, and that ends the visit on
-//! both sides.
+//! If one side comes to need the other as a peer, it sends the usual greeting after all. That ends
+//! the visit on both sides.
 
 use super::{Peer, Peers};
 use crate::contract::event::PeerId;
@@ -62,7 +62,7 @@ impl Peers {
         needed.map(|peer| peer.id).collect()
     }
 
-    /// Turns a visit into an ordinary connection. Returns false if it was none.
+    /// Turns a visit into an ordinary connection. Returns false if it was not a visit.
     pub(crate) fn end_visit(&mut self, id: PeerId) -> bool {
         let Some(peer) = self.peers.get_mut(&id).filter(|peer| peer.is_visit) else { return false };
         peer.is_visit = false;

@@ -3,7 +3,8 @@
 //! Owners copy the address from their router, and the provider changes it months later. But a
 //! machine may also send from one address and be reached at another, so it is not enough that
 //! members see us elsewhere. The setting is dropped only if its port is closed too, or if a
-//! member has dialled the other address. If that is no better, the setting counts again.
+//! member has dialled the other address. If the port is closed at the other address as well, we
+//! return to the setting.
 
 use crate::types::clock::Monotonic;
 

@@ -74,7 +74,7 @@ impl OwnHostNameCheck {
 
 /// A machine has one IPv4 address, but several IPv6 addresses in its subnet.
 fn is_same_machine(own: IpAddr, other: IpAddr) -> bool {
-    own == other || own.is_ipv6() && subnet(own) == subnet(other)
+    own == other || (own.is_ipv6() && subnet(own) == subnet(other))
 }
 
 /// Whether we can tell that an address of the name is not ours. We cannot before we know our public

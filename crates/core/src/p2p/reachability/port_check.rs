@@ -92,13 +92,15 @@ impl PortCheck {
     }
 
     fn request_probes(&mut self, ctx: &mut EventContext, peers: &Peers, book: &AddressBook) {
-        let able: Vec<&Peer> = peers.ready().filter(|peer| self.can_probe(peer, book)).collect();
-        let since = able.iter().filter_map(|peer| peer.ready_since()).min();
-        if since.is_none_or(|since| ctx.now.mono < since.plus(PROBER_CONNECTION_AGE_MIN_MS)) {
+        let candidates: Vec<&Peer> =
+            peers.ready().filter(|peer| self.can_probe(peer, book)).collect();
+        let ready_times = candidates.iter().filter_map(|peer| peer.ready_since());
+        let Some(oldest_since) = ready_times.min() else { return };
+        if ctx.now.mono < oldest_since.plus(PROBER_CONNECTION_AGE_MIN_MS) {
             return;
         }
-        let probers =
-            able.iter().cycle().skip(self.prober_cursor % able.len()).take(PROBERS_PER_CHECK);
+        let first = self.prober_cursor % candidates.len();
+        let probers = candidates.iter().cycle().skip(first).take(PROBERS_PER_CHECK);
         self.answers = probers.map(|peer| (peer.id, None)).collect();
         self.asked_at = ctx.now.mono;
         self.prober_cursor = self.prober_cursor.wrapping_add(PROBERS_PER_CHECK);
@@ -153,7 +155,7 @@ impl PortCheck {
         }
 
         self.has_failed |= answers.values().any(Option::is_some);
-        let bad = [PortState::Closed, PortState::OtherNode]
+        let majority_failure = [PortState::Closed, PortState::OtherNode]
             .into_iter()
             .find(|state| 2 * count(*state) > answers.len());
         if self.state == Some(PortState::Open) {
@@ -161,7 +163,7 @@ impl PortCheck {
             self.state = None;
             self.recheck_after_ms = RECHECK_BACKOFF_MIN_MS;
         } else {
-            self.state = bad.or(self.state);
+            self.state = majority_failure.or(self.state);
             self.recheck_after_ms =
                 (2 * self.recheck_after_ms).clamp(RECHECK_BACKOFF_MIN_MS, RECHECK_BACKOFF_MAX_MS);
         }

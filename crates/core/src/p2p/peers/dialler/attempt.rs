@@ -14,7 +14,8 @@ pub(crate) const BACKOFF_MAX_MS: u64 = 30_000;
 /// The longest wait between dials while no member is connected. It also limits how precisely we
 /// know when our internet connection came back.
 const ISOLATED_BACKOFF_MAX_MS: u64 = 10_000;
-/// The longest wait between prompt dials, and for how long after the first failure they go on.
+/// The longest wait between two dials at [`DialPace::Prompt`], and for how long after the first
+/// failure that pace is used.
 const PROMPT_BACKOFF_MAX_MS: u64 = 1_000;
 const PROMPT_DIALS_MS: u64 = 60_000;
 /// The longest wait between slow dials in the first hours.

@@ -34,11 +34,10 @@ struct DialQuota {
 }
 
 impl DialQuotas {
-    /// When the owner's quota next allows a dial. `is_new` means that the endpoint is untried, and
-    /// may use the reserve.
-    pub(crate) fn available_at(&self, owner: &EndpointOwner, is_new: bool) -> Monotonic {
+    /// When the owner's quota next allows a dial. An untried endpoint may use the reserve.
+    pub(crate) fn available_at(&self, owner: &EndpointOwner, is_untried: bool) -> Monotonic {
         let usable =
-            if is_new { DIALS_PER_QUOTA } else { DIALS_PER_QUOTA - DIALS_RESERVED_FOR_UNTRIED };
+            if is_untried { DIALS_PER_QUOTA } else { DIALS_PER_QUOTA - DIALS_RESERVED_FOR_UNTRIED };
         let dials = self.0.get(owner).map(|quota| quota.dials).unwrap_or_default();
         Monotonic(dials.available_at_ms(usable, QUOTA_REFILL_INTERVAL_MS))
     }
