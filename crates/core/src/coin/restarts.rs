@@ -6,7 +6,7 @@
 //!
 //! The file outranks the keys, so a restart that contradicts the file is ignored. Two restarts that
 //! contradict each other halt the node, since other nodes may have seen them in the other order.
-//! Both are passed on, so that those halt too.
+//! Both restarts are passed on, so that the other nodes halt too.
 //!
 //! A trust list voids each earlier restart that it does not name. What follows from that depends on
 //! our chain:
@@ -257,7 +257,8 @@ impl Restarts {
         send(ctx, ready_peers(peers), RestartMessage::Restart(Box::new(restart.clone())));
     }
 
-    /// The restarts that count here or are followed. So a peer that names a voided one follows it.
+    /// Lists the restarts that count here or that we follow. Dropped restarts are left out, so a
+    /// peer that announces a voided restart is known to follow it.
     fn announcement(&self) -> RestartMessage {
         let held = self.ids.iter().filter(|id| !self.get(id).is_some_and(KnownRestart::is_dropped));
         RestartMessage::Have(held.copied().collect())
@@ -387,7 +388,7 @@ impl Restarts {
             None => {
                 let is_pruned = checkpoint.index < Floor::of(db).seal;
                 pruned::get::<SealIndex>(db, RowKind::AdoptedRestart, &id.0).is_some()
-                    || is_pruned && standing == RestartStanding::Counts
+                    || (is_pruned && standing == RestartStanding::Counts)
             }
         };
         self.known.insert(id, KnownRestart { checkpoint, standing, is_adopted });
@@ -435,8 +436,8 @@ impl KnownRestart {
     }
 }
 
-/// The network of the newest list. The owner may have installed the network file of a restart that
-/// a later list has voided.
+/// The network of the newest list, without the checkpoints that this list has voided. The owner may
+/// have installed the network file of a restart before a later list voided that restart.
 fn without_voided_checkpoints(lists: &TrustLists) -> Rc<Network> {
     let trusted = lists.network();
     let is_newer_than_file = !lists.earlier_networks().is_empty();

@@ -2,13 +2,13 @@
 //! (`docs/protocol.md` §2).
 //!
 //! A list is stored for one of two reasons. Either the keys that we trust have signed it, and it is
-//! newer than ours. Or our file or a stored list names it as an earlier one. We have no use for
-//! those, but after some years few nodes are left that began with the first file, and a newcomer
-//! with that file needs every list.
+//! newer than ours. Or our file or a stored list names it as an earlier one. We do not need the
+//! earlier lists ourselves. But a newcomer with the first network file needs every list, and after
+//! some years few nodes are left that began with that file.
 //!
-//! Of two lists with one number, the first stays, with one exception. If only the other one has
-//! replaced the keys, it [overrules](overrules) ours. The keepers destroy replaced keys, so they could
-//! never sign another list for the nodes that still trust those.
+//! If two lists have the same number, the one that came first stays, with one exception. If only
+//! the second list has replaced the keys, it [overrules](overrules) the first. The keepers destroy
+//! replaced keys, so they could never sign another list for nodes that still trust the old keys.
 //!
 //! The chain is verified again at each start. So a file that names other keys outranks the lists
 //! that stolen keys have signed.
@@ -33,7 +33,8 @@ use crate::types::network::{Network, Source};
 
 /// What a peer is charged for each signature that we check, in bytes.
 pub(super) const SIGNATURE_COST_BYTES: u64 = 16 * 1024;
-/// A key of the database has at most 511 bytes.
+/// A list is stored in the keys of rows, in parts of this size. A key of the database has at most
+/// 511 bytes.
 const PART_BYTES: usize = 384;
 /// A voided restart is recognised for so many lists. Each costs a check of its signatures.
 const EARLIER_NETWORKS_MAX: usize = 8;
@@ -146,7 +147,8 @@ impl TrustLists {
         if !self.missing().any(|missing| missing == digest) {
             ctx.budget.spend(signed.signatures.len());
             if successor(&self.network, &signed, self.stored()).is_none() {
-                return self.note_rival(signed);
+                self.note_rival(signed);
+                return;
             }
         }
         let Ok(position) = u8::try_from(self.stored.len()) else { return };
@@ -161,7 +163,7 @@ impl TrustLists {
         }
     }
 
-    /// Which of a peer's lists to ask for. Each comes after the one by which we can check it.
+    /// Which of a peer's lists to ask for, in an order in which each can be checked when it arrives.
     fn wanted_of(&self, held: &[(u32, Hash)]) -> Vec<Hash> {
         if !self.has_room() {
             return Vec::new();

@@ -1,8 +1,8 @@
 //! Checks that no record is missing, when pruned calls of programs leave holes in the numbers.
 //!
-//! A sealed state says how many records there are, and an agreed snapshot for how many it stands.
-//! The rest must be here. Each block is proven by its path, so no record counts twice. A first walk
-//! over the blocks finds the snapshots, and a second counts.
+//! A sealed state says how many records there are, and an agreed snapshot says how many of them it
+//! replaces. All other records must be stored here. Each block is proven by its path, so no record
+//! counts twice. A first walk over the blocks finds the snapshots, and a second counts the records.
 
 use std::collections::BTreeMap;
 
@@ -56,9 +56,9 @@ impl MissingRecordsAudit {
     ) -> Option<bool> {
         let mut read = 0;
         while read < READ_BUDGET_PER_STEP {
-            let next = pruned::block_from(db, self.next_height)
+            let next_block = pruned::block_from(db, self.next_height)
                 .filter(|point| point.height <= self.seal.height);
-            let Some(point) = next else { return self.finish_pass(db) };
+            let Some(point) = next_block else { return self.finish_pass(db) };
             let messages = tables::body(db, &point).unwrap_or_default();
             match self.snapshot_heights {
                 None => holders::count_snapshot_holders(db, network, &point, &messages),

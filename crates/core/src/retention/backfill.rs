@@ -1,12 +1,13 @@
 //! Fetches what lies below the floor: after a jump the blocks with records, and for an archive node
 //! all blocks.
 //!
-//! A path proves each block. That none is left out shows in the numbers: each writer's must run
-//! from 1 to the last one that the sealed state has. Where one is missing, we go back to the block
-//! of the number before it.
+//! A Merkle path proves each block. The records' numbers show whether a block was left out: each
+//! writer's numbers must run from 1 to the last one that the sealed state has. If a number is
+//! missing, we go back to the block that has the number before it.
 //!
-//! Where old calls may have gone, a hole proves nothing. Then the blocks are fetched to the end and
-//! counted (`audit.rs`), and all are asked for again if some are missing.
+//! If old calls of programs may have been pruned, a missing number proves nothing. Then the blocks
+//! are fetched to the end and their records are counted (`audit.rs`). If some are missing, all
+//! blocks are asked for again.
 //!
 //! Our own last block with records is fetched too: another block at its height halts the node.
 
@@ -32,7 +33,8 @@ use crate::types::message::{ByeReason, PeerMessage};
 use crate::types::network::{Network, Source};
 use crate::types::point::Point;
 
-/// A peer's turn, in multiples of `answer_timeout_ms`. It is blamed only for omissions in a turn.
+/// How long we keep asking one peer, in multiples of `answer_timeout_ms`. A peer is blamed only for
+/// what it leaves out within one such turn.
 const TIMEOUTS_PER_PEER_TURN: u64 = 4;
 /// The pause between two pages, and between two steps of an audit.
 const PAUSE_BETWEEN_PAGES_MS: u64 = 20;
@@ -221,7 +223,8 @@ impl Backfill {
         // If the fetch has passed the end of the gap and numbers are still missing, only the audit
         // can tell whether those records were pruned or left out.
         let Some(gap) = self.missing_records.as_mut().filter(|gap| gap.from > gap.until) else {
-            return self.request_next_page(ctx, &sealed.checkpoint, peers);
+            self.request_next_page(ctx, &sealed.checkpoint, peers);
+            return;
         };
 
         if ctx.now.mono < self.next_request_at {
@@ -339,12 +342,12 @@ impl Backfill {
 
         let now = ctx.now.mono;
         let took_ms = self.answer_timeout_ms.saturating_sub(self.next_request_at.since(now));
-        let Some(((blocks, next), range)) = page.zip(self.next_range()) else {
+        let Some(((blocks, next_height), range)) = page.zip(self.next_range()) else {
             return self.ask_another_peer(peers, from, now);
         };
         self.next_request_at = now.plus(PAUSE_BETWEEN_PAGES_MS);
 
-        let Some(points) = verify_page(blocks, next, range, &seal) else {
+        let Some(points) = verify_page(blocks, next_height, range, &seal) else {
             // After a restart of the network, an honest peer may have another history.
             return self.ask_another_peer(peers, from, now);
         };
@@ -377,7 +380,7 @@ impl Backfill {
 
         let mut is_valid = false;
         if stored == blocks.len() {
-            is_valid = self.record_page(ctx, blocks, next);
+            is_valid = self.record_page(ctx, blocks, next_height);
         }
         if is_valid {
             peers.rate(from, true, took_ms, self.answer_timeout_ms);
@@ -397,10 +400,15 @@ impl Backfill {
     }
 
     /// Notes that a page is stored. False if its sender has left out a block.
-    fn record_page(&mut self, ctx: &mut EventContext, blocks: &[OldBlock], next: Height) -> bool {
+    fn record_page(
+        &mut self,
+        ctx: &mut EventContext,
+        blocks: &[OldBlock],
+        next_height: Height,
+    ) -> bool {
         let Some(gap) = &mut self.missing_records else {
             if let Some((filled, _)) = &mut self.archive_progress {
-                filled.height = Height(next.0 - 1);
+                filled.height = Height(next_height.0 - 1);
                 pruned::put(&mut ctx.db, RowKind::BackfillProgress, &[], filled);
                 // If the node prunes again, it must start from the lowest block.
                 ctx.db.delete(Table::OwnRecords, RowKind::PruneProgress.key(&[]));
@@ -432,7 +440,7 @@ impl Backfill {
         }
 
         // After the last page, a writer's missing last records are a hole too.
-        if next > gap.until {
+        if next_height > gap.until {
             let incomplete = gap.writers.iter().filter(|fetched| fetched.have < fetched.all);
             holes.extend(incomplete.map(|fetched| fetched.above.next()));
         }
@@ -440,7 +448,7 @@ impl Backfill {
         if self.may_have_number_gaps {
             holes.clear();
         }
-        gap.from = holes.iter().copied().min().unwrap_or(next);
+        gap.from = holes.iter().copied().min().unwrap_or(next_height);
         pruned::put(&mut ctx.db, RowKind::MissingRecords, &[], gap);
 
         // The peer is to blame only for holes at heights that it was asked for in this turn.
@@ -464,19 +472,19 @@ fn can_serve(peer: &Peer, range: BlockRange, sealed: &Checkpoint) -> bool {
 /// The points of the blocks, if they answer the request and the seal proves each of them.
 fn verify_page(
     blocks: &[OldBlock],
-    next: Height,
+    next_height: Height,
     BlockRange { from, until, with_recordless_blocks }: BlockRange,
     seal: &Checkpoint,
 ) -> Option<Vec<Point>> {
     let points: Vec<Point> = blocks.iter().map(|block| block.header.point()).collect();
-    // The heights, and `next` after them, ascend from `from`. A page of all blocks skips none.
-    let heights = points.iter().map(|point| point.height).chain([next]);
+    // The heights, followed by `next_height`, ascend from `from`. A page of all blocks skips none.
+    let heights = points.iter().map(|point| point.height).chain([next_height]);
     let is_in_order = if with_recordless_blocks {
         heights.eq((from.0..).map(Height).take(points.len() + 1))
     } else {
         heights.is_sorted_by(|a, b| a < b) && points.iter().all(|point| point.height >= from)
     };
-    if !is_in_order || next <= from || next > until.next() {
+    if !is_in_order || next_height <= from || next_height > until.next() {
         return None;
     }
 
@@ -514,9 +522,9 @@ fn store_block_with_proof(
     point: &Point,
     block: &OldBlock,
     seal: &Checkpoint,
-    all: bool,
+    with_recordless_blocks: bool,
 ) -> bool {
-    if !all && !old_blocks::store_seal_and_registry(db, network, block) {
+    if !with_recordless_blocks && !old_blocks::store_seal_and_registry(db, network, block) {
         return false;
     }
     old_blocks::store(db, point, block);

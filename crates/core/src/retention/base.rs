@@ -1,8 +1,8 @@
 //! Verifies and stores a *base*: what a node needs to start at a seal without the earlier blocks.
 //!
-//! One checkpoint in it is trusted. Its digest proves a state, whose voters prove the next
-//! certificate, and so on up to the newest. That proves the sealed block, its hash the headers
-//! below, and the lowest of these names the anchor.
+//! One checkpoint in a base is trusted. Its digest proves a state, whose voters prove the next
+//! certificate, and so on up to the newest seal. The newest seal proves its block. That block's
+//! hash proves the headers below it, and the lowest of these headers names the anchor.
 
 use std::collections::BTreeSet;
 use std::iter::once;
@@ -107,6 +107,11 @@ impl Base {
         self.certificates.last().map_or(&self.anchor, |certificate| &certificate.checkpoint)
     }
 
+    fn are_seals_in_order(&self) -> bool {
+        let mut pairs = self.checkpoints().zip(self.checkpoints().skip(1));
+        pairs.all(|(before, next)| may_follow(before, next))
+    }
+
     /// Whether headers, messages and checkpoints belong together.
     fn is_consistent(&self, network: &Network) -> bool {
         let (Some(first), Some(last)) = (self.headers.first(), self.headers.last()) else {
@@ -122,10 +127,7 @@ impl Base {
         };
 
         (1..=SEALS_PER_BASE_MAX).contains(&self.certificates.len())
-            && self
-                .checkpoints()
-                .zip(self.checkpoints().skip(1))
-                .all(|(before, next)| may_follow(before, next))
+            && self.are_seals_in_order()
             && !self.anchor.is_quick()
             && !seal.is_quick()
             && !self.checkpoints().any(|checkpoint| contradicts_listed(checkpoint, network))
@@ -222,7 +224,8 @@ impl PendingSyncBase {
     ) -> Option<bool> {
         while let Some(certificate) = self.base.certificates.get(self.verified_certificates) {
             let is_listed = network.listed(certificate.checkpoint.index).is_some();
-            if !(is_listed && certificate.signatures.is_empty()) {
+            let needs_signatures = !is_listed || !certificate.signatures.is_empty();
+            if needs_signatures {
                 let before = self
                     .states
                     .get(self.base.state_index_for_checkpoint(self.verified_certificates))?;

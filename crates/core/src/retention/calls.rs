@@ -61,8 +61,10 @@ impl SnapshottedBlockPruner {
                 return PruneStepOutcome::Done;
             };
             let filter = Filter { topic: Some(topic.clone()), ..Filter::default() };
-            let next = pruned::block_from(db, index.select(db, &filter).at_or_above(db, from));
-            let Some(point) = next.filter(|point| point.height < self.snapshot_heights[&topic])
+            let next_height = index.select(db, &filter).at_or_above(db, from);
+            let next_block = pruned::block_from(db, next_height);
+            let Some(point) =
+                next_block.filter(|point| point.height < self.snapshot_heights[&topic])
             else {
                 continue;
             };

@@ -1,7 +1,8 @@
 //! Deletes the oldest records of a node whose disk is too small (`docs/protocol/13-storage.md`).
 //!
-//! The others can seal without such a node, so its reserve stops no writer, and its disk would fill
-//! up. So when pruning has nothing left to delete, the node *evicts* blocks with records.
+//! The other members can seal without such a node. So writers are not stopped when it reaches its
+//! reserve of disk space, and its disk would fill up. To prevent that, the node *evicts* blocks
+//! with records once pruning has nothing left to delete.
 //!
 //! No record may be lost to the network by that. Before each pass the node asks the other voters
 //! for an empty page of old records. Only a node that has all records answers with one, and only
@@ -73,7 +74,8 @@ impl Evictor {
         self.is_disk_outgrown
     }
 
-    /// Whether a peer asks if it can rely on our records, and it cannot, since we may evict them.
+    /// Whether we must decline a question: the peer asks if it can rely on our records, and we may
+    /// evict them.
     pub(crate) fn must_decline(&self, question: &PastQuestion) -> bool {
         self.is_disk_outgrown
             && matches!(question, PastQuestion::Blocks { from, until, .. } if from > until)
@@ -187,9 +189,9 @@ impl Pass {
         let rows_max = db.written() + ROWS_PER_STEP_MAX - ROWS_PER_PRUNED_ITEM_MAX;
         let mut read = 0;
         while db.written() <= rows_max && read < MESSAGES_PER_STEP_MAX {
-            let next =
+            let next_block =
                 pruned::block_from(db, self.next_height).filter(|point| point.height < self.end);
-            let Some(point) = next else { return false };
+            let Some(point) = next_block else { return false };
             let messages = tables::body(db, &point).unwrap_or_default();
             // A long record counts as several.
             let sizes = calls::records(&messages).map(|record| 1 + record.content.len() / 1024);

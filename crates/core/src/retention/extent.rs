@@ -25,7 +25,7 @@ pub struct StoredHistoryExtent {
 }
 
 impl StoredHistoryExtent {
-    /// The extent of a database as the reader shows it.
+    /// Reads the extent from a view of a database.
     pub fn of(db: &dyn DbView) -> StoredHistoryExtent {
         StoredHistoryExtent {
             floor: Floor::of(db),

@@ -38,12 +38,12 @@ const ASK_INTERVAL_MIN_MS: u64 = 1_000;
 const ASK_INTERVAL_MAX_MS: u64 = 15_000;
 /// Other peers tell us only our IP, which cannot change during a connection.
 const ASK_OTHERS_INTERVAL_MS: u64 = 3_600_000;
-/// The readers are visited once a round, and at least this often: by a member, by another node, and
-/// by one whose owner has just begun to wait.
+/// The readers are visited once a round, and at least this often. The three limits are for a
+/// member, for a node that is not a member, and for a node whose owner has just begun to wait.
 const REFRESH_MEMBER_MS: u64 = 15 * 60_000;
 const REFRESH_IDLE_MS: u64 = 5 * 60_000;
 const REFRESH_WAITING_MS: u64 = 30_000;
-/// The pause between visits grows to this part of the time that the owner has waited. Otherwise
+/// The pause between visits is the time that the owner has waited, divided by this. Otherwise
 /// thousands of holders at a launch would keep the readers too busy to answer.
 const WAIT_PER_PAUSE: u64 = 6;
 /// A visit ends after this time even without agreement, or all boards would crowd the last reader.
@@ -81,13 +81,14 @@ pub(crate) struct Inquiry {
     seen_at: BTreeMap<PublicKey, Ipv4Addr>,
     /// When the last visit began. `None` while we need no report.
     visit_began_at: Option<Monotonic>,
-    /// The last start, new setting or news in the ledger. `None` until the next tick.
+    /// When the node last started, got a new setting, or saw news about itself in the ledger. `None`
+    /// until the next tick.
     owner_waits_since: Option<Monotonic>,
     /// The height at which we last saw ourselves registered since the start.
     last_seen_height: Option<u64>,
     is_member: bool,
-    /// How often the shell has given the intended registration. The first time is at the start. Any
-    /// further one shows that the owner is at work, and waits for news even if the node is a member.
+    /// How often the shell has set the intended registration. It does so once at the start. A second
+    /// time shows that the owner is at work, and waits for news even if the node is a member.
     times_intended: u8,
     /// `tick` has no work before this time, unless the number of peers has changed.
     next_tick_at: Monotonic,
@@ -377,7 +378,8 @@ impl Inquiry {
         peer.key.filter(|key| self.readers.contains(key))
     }
 
-    /// Notes since when we want to visit the readers. A visit that has lasted a pause begins anew.
+    /// Begins or ends a visit to the readers. If we still need a report when the pause between two
+    /// visits has passed, the next visit begins.
     fn plan_visit(&mut self, now: Monotonic, has_fresh_ledger: bool) {
         self.owner_waits_since.get_or_insert(now);
         let pause_ms = self.refresh_ms(now).min(REFRESH_IDLE_MS);

@@ -1,7 +1,7 @@
 //! What members did in a period before they left (`docs/protocol/16-figures.md`).
 //!
-//! The seal at which a member leaves has no figures of it. The reading before that seal has all but
-//! its last rounds, and those are counted from the blocks.
+//! The seal at which a member leaves has no figures for that member. The reading before that seal
+//! covers all but the member's last rounds, which are counted from the blocks.
 //!
 //! A reading, a registry and a round's blocks each grow with the network. So all members that leave
 //! with one seal are counted in one pass. A large network also changes with almost every seal, so
@@ -103,11 +103,11 @@ impl Departures {
 
         // Payouts must be equal on all nodes. So we forget the remembered spans if the period begins
         // in pruned rounds, or if the seals from which we read them have been replaced.
-        if pruned::is_round_below(db, from)
+        let is_outdated = pruned::is_round_below(db, from)
             || self
                 .newest
-                .is_some_and(|newest| tables::checkpoint(db, newest.index) != Some(newest))
-        {
+                .is_some_and(|newest| tables::checkpoint(db, newest.index) != Some(newest));
+        if is_outdated {
             *self = Departures::default();
         }
 
@@ -184,8 +184,14 @@ pub fn first_sealed_registry(db: &dyn DbView) -> Option<Vec<Registered>> {
     let lowest = if has_registry(floor) == Some(false) { floor } else { SealIndex(1) };
     let first = first_index(lowest, last, has_registry);
     match first.and_then(|index| tables::seal(db, index)) {
-        Some(seal) => Some(tables::registry_at(db, seal.registry_at)?.1),
-        None => pruned::registry_of_day(db, pruned::daily_figure_rounds(db, Round(0)).next()?),
+        Some(seal) => {
+            let (_, registry) = tables::registry_at(db, seal.registry_at)?;
+            Some(registry)
+        }
+        None => {
+            let first_day = pruned::daily_figure_rounds(db, Round(0)).next()?;
+            pruned::registry_of_day(db, first_day)
+        }
     }
 }
 
@@ -306,7 +312,8 @@ impl<'a> StoredSeals<'a> {
         };
         // Only beats, the rounds in which every member must be heard, count for the figures.
         let beats = self.counters_at(gone)?.rounds.saturating_sub(reading.rounds);
-        let work = self.count_work(&members, above, if beats > 0 { seal.height } else { above })?;
+        let counted_up_to = if beats > 0 { seal.height } else { above };
+        let work = self.count_work(&members, above, counted_up_to)?;
         let registry = self.registry_in_force(gone - 1)?;
 
         let mut leavers = Vec::new();
@@ -353,7 +360,7 @@ impl<'a> StoredSeals<'a> {
             earlier_seals = Some((header.round, earlier));
 
             // Neither a juror's further blocks in its slot nor a proposer's blocks count as work.
-            // Both have the same mark.
+            // `is_further` is true for both.
             let forger = self.network.address_of(&header.forger);
             if !header.is_further() && members.contains(&forger) {
                 let work = work.entry(forger).or_default();
@@ -606,7 +613,7 @@ pub fn read_pruned_period(
             return None;
         }
 
-        let reading = tables::figures_from(db, round)?.1;
+        let (_, reading) = tables::figures_from(db, round)?;
         let registry = match seal {
             Some(index) => pruned::seal_and_registry(db, network, index)?.1,
             None => pruned::registry_of_day(db, round)?,
@@ -658,8 +665,8 @@ fn sample_rounds(db: &dyn DbView, start: Round, to: Round) -> BTreeMap<Round, Op
     let days = pruned::daily_figure_rounds(db, start).take_while(|round| *round <= to);
     let mut stops: BTreeMap<_, _> = days.map(|round| (round, None)).collect();
     let lowest = Floor::of(db).seal.max(seal_index_of(db, start).unwrap_or(SealIndex(1)));
-    let mut next = seal_index_of(db, to).filter(|end| *end >= lowest);
-    while let Some(index) = next
+    let mut span_end = seal_index_of(db, to).filter(|end| *end >= lowest);
+    while let Some(index) = span_end
         && let Some(stored) = tables::seal(db, index)
     {
         let first = stored.registry_at.max(lowest);
@@ -668,7 +675,7 @@ fn sample_rounds(db: &dyn DbView, start: Round, to: Round) -> BTreeMap<Round, Op
                 stops.insert(seal.round, Some(stop));
             }
         }
-        next = (first > lowest).then(|| first - 1);
+        span_end = (first > lowest).then(|| first - 1);
     }
     stops
 }

@@ -229,10 +229,10 @@ impl LedgerFollower {
 
     /// Applies new blocks, up to the first damaged one.
     fn apply_blocks(&mut self, blocks: &[PowBlock]) -> Vec<Applied> {
-        let mut all = Vec::new();
+        let mut all_applied = Vec::new();
         // A damaged block was not applied, so the reader sends it again each time. If it is not
         // among these, it was replaced.
-        let before = self.damaged_block.take();
+        let damaged_before = self.damaged_block.take();
 
         for block in blocks {
             if self.tip().is_some_and(|tip| tip.height >= block.height) {
@@ -256,13 +256,13 @@ impl LedgerFollower {
                 self.block_below_journal = self.journal.pop_front().map(|entry| entry.block);
             }
 
-            all.push(applied);
+            all_applied.push(applied);
         }
 
-        if self.damaged_block != before {
+        if self.damaged_block != damaged_before {
             self.revision += 1;
         }
-        all
+        all_applied
     }
 
     fn roll_back_tip(&mut self) {
@@ -412,15 +412,19 @@ impl LedgerFollower {
         }
 
         let tip = self.tip();
-        let state = match (&self.fault, &self.damaged_block) {
-            (Some(_), _) => LedgerState::Fault,
-            (None, Some(_)) => LedgerState::Damaged,
-            (None, None) if self.is_caught_up => LedgerState::Following,
-            (None, None) if tip.is_some() => LedgerState::Reading,
-            (None, None) => LedgerState::None,
+        let state = if self.fault.is_some() {
+            LedgerState::Fault
+        } else if self.damaged_block.is_some() {
+            LedgerState::Damaged
+        } else if self.is_caught_up {
+            LedgerState::Following
+        } else if tip.is_some() {
+            LedgerState::Reading
+        } else {
+            LedgerState::None
         };
 
-        let wrong = match (&self.fault, &self.damaged_block) {
+        let error = match (&self.fault, &self.damaged_block) {
             (Some(fault), _) => Some(fault.clone()),
             (None, Some((height, what))) => {
                 Some(LedgerError::Damaged(format!("from block {height} on: {what}")))
@@ -437,9 +441,9 @@ impl LedgerFollower {
             registered: u32::try_from(self.registry.by_owner().len()).unwrap_or(u32::MAX),
             known_round: known.map(|(round, _)| round),
             known_height: known.map(|(_, height)| height),
-            code: wrong.as_ref().map(|wrong| wrong.code().to_owned()),
-            message: wrong.as_ref().map(LedgerError::to_string),
-            action: wrong.map(|wrong| wrong.action().to_owned()),
+            code: error.as_ref().map(|error| error.code().to_owned()),
+            message: error.as_ref().map(LedgerError::to_string),
+            action: error.map(|error| error.action().to_owned()),
             proposed,
         })
     }

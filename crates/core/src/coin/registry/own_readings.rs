@@ -31,7 +31,8 @@ pub(crate) struct OwnReadings {
     by_round: BTreeMap<Round, (Reading, Rc<Vec<Registered>>)>,
     /// The round and the ledger's revision at the last update.
     updated_for: Option<(Round, u64)>,
-    /// Whether the ledger gave a reading at the last update. One that is being replaced gives none.
+    /// Whether the ledger gave a reading at the last update. A ledger that is being replaced gives
+    /// none, and afterwards all readings are made again.
     is_ledger_same: bool,
     /// The connected peers that have subscribed.
     subscribers: BTreeSet<PeerId>,
@@ -135,7 +136,8 @@ impl OwnReadings {
         let Some(new) = self.registry(&digest) else { return };
         let changes = old.map(|old| RegistryChanges::between(old, new));
         let Some(changes) = changes.filter(RegistryChanges::fit_into_a_frame) else {
-            return self.serve_registry(ctx, peers, to, digest);
+            self.serve_registry(ctx, peers, to, digest);
+            return;
         };
 
         let answer = CompactMessage::Changes { registry: digest, changes };

@@ -1,4 +1,4 @@
-//! Finds reward addresses behind which there is too much of the weight.
+//! Finds reward addresses whose nodes together have more than a third of the weight.
 //!
 //! Each node needs an owner's address of its own, so a large holder looks like many small ones. Only
 //! a common reward address shows that they are one.

@@ -14,8 +14,9 @@
 //! also ask the next, and wait twice as long. So a hostile reader delays it only a little, and a slow
 //! line is not filled with copies.
 //!
-//! Why not believe a third of the voters: one honest voter on a PoW fork would then be enough for
-//! the hostile ones, and among boards there is no such third.
+//! It would not be safe to believe a third of the voters instead. The hostile voters would then
+//! need only one honest voter on a PoW fork. Besides, where most voters are boards, fewer than a
+//! third have a ledger.
 
 mod reader;
 
@@ -83,7 +84,7 @@ impl RegistrySources<'_> {
 }
 
 impl Readers {
-    /// Replaces the readers. What those have said who stay still counts.
+    /// Replaces the readers. The readings of a reader that stays on the list still count.
     pub(crate) fn set(&mut self, list: &[LedgerReader]) {
         let mut former = std::mem::take(&mut self.readers);
         for named in list {
@@ -203,9 +204,9 @@ impl Readers {
             let own = usize::from(peers.own_key().0[0]);
             let first = self.last_asked.map_or(own, |(last, _)| last + 1);
             let mut turns = (first..first + count).map(|turn| turn % count);
-            if let Some(next) = turns.find(|turn| self.readers[*turn].may_be_asked()) {
-                self.readers[next].ask_for_registry(ctx, held);
-                self.last_asked = Some((next, now));
+            if let Some(position) = turns.find(|turn| self.readers[*turn].may_be_asked()) {
+                self.readers[position].ask_for_registry(ctx, held);
+                self.last_asked = Some((position, now));
             }
         }
 
@@ -237,10 +238,10 @@ impl Readers {
         // A node that knows nothing recent, such as one that has just started, does not wait.
         let turn = if self.registry_of(present).is_some() { turn } else { Monotonic(0) };
         self.readers.iter().filter_map(move |reader| {
+            if !is_known && (reader.is_sending_registry() || reader.may_be_asked()) {
+                return Some((&reader.named, Monotonic(0)));
+            }
             let at = match reader.last_contact {
-                _ if !is_known && (reader.is_sending_registry() || reader.may_be_asked()) => {
-                    Monotonic(0)
-                }
                 Some((round, _)) if is_known && round == present => return None,
                 Some((_, at)) => turn.max(at.plus(retry_ms)),
                 None => Monotonic(0),

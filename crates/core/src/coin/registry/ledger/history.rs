@@ -105,15 +105,15 @@ impl History {
         // has a verdict.
         let mut changes = changes.iter().skip(applied.dropped.len());
         let mut verdicts = applied.verdicts.iter().copied();
-        let orders = block.rows.iter().filter_map(|row| row.order.as_deref());
-        for order in orders.filter(|order| order.height >= 0) {
-            let mut event = LedgerEvent::of_row(height, order, verdicts.next());
+        let requests = block.rows.iter().filter_map(|row| row.order.as_deref());
+        for request in requests.filter(|request| request.height >= 0) {
+            let mut event = LedgerEvent::of_row(height, request, verdicts.next());
             if event.verdict == Some(Verdict::Ok) {
                 if let Some(Change::Removed(entry)) = changes.next() {
                     event.ended = Some(Box::new(*entry));
                 }
             } else if event.verdict == Some(Verdict::NoCollateral)
-                && let Some(owner) = network.address_forms().read(&order.sender)
+                && let Some(owner) = network.address_forms().read(&request.sender)
             {
                 event.missing = missing_collateral(&owner, 1, registry, network);
             }
@@ -179,19 +179,20 @@ impl History {
 
 impl LedgerEvent {
     /// The event of a row that has ended no registration, and lacks no collateral.
-    fn of_row(height: u64, order: &RegistryRequest, verdict: Option<Verdict>) -> LedgerEvent {
-        let sender = shorten(&order.sender, ROW_TEXT_BYTES_MAX);
-        let data = shorten(&order.data, ROW_TEXT_BYTES_MAX);
-        let order = Some(RegistryRequest { sender, data, ..*order });
+    fn of_row(height: u64, request: &RegistryRequest, verdict: Option<Verdict>) -> LedgerEvent {
+        let sender = shorten(&request.sender, ROW_TEXT_BYTES_MAX);
+        let data = shorten(&request.data, ROW_TEXT_BYTES_MAX);
+        let order = Some(RegistryRequest { sender, data, ..*request });
         LedgerEvent { height, order, verdict, ended: None, missing: 0 }
     }
 
     fn subjects(&self, network: &Network) -> impl Iterator<Item = Subject> + use<> {
-        let sender = self.order.as_ref().and_then(|order| AddressForms::All.read(&order.sender));
+        let sender =
+            self.order.as_ref().and_then(|request| AddressForms::All.read(&request.sender));
         let named = match &self.order {
-            Some(order) if order.kind == RegistryRequestKind::Register => {
+            Some(request) if request.kind == RegistryRequestKind::Register => {
                 // The data may be malformed, so any word of it may be the node's address.
-                let mut words = order.data.split(|letter: char| !letter.is_ascii_alphanumeric());
+                let mut words = request.data.split(|letter: char| !letter.is_ascii_alphanumeric());
                 words.find_map(|word| Address::parse(word, network.prefix()).ok())
             }
             Some(_) | None => None,
@@ -201,7 +202,8 @@ impl LedgerEvent {
     }
 
     fn bytes(&self) -> usize {
-        EVENT_BYTES + self.order.as_ref().map_or(0, |order| order.sender.len() + order.data.len())
+        EVENT_BYTES
+            + self.order.as_ref().map_or(0, |request| request.sender.len() + request.data.len())
     }
 }
 

@@ -44,7 +44,8 @@ pub(super) struct LostBlock {
 pub(super) struct ReorganisationDetector {
     /// The blocks that have no successor yet, the lowest first. At most as many as the journal has.
     lost: VecDeque<LostBlock>,
-    /// The lowest of the blocks in a row that have got a different successor, and their number.
+    /// The lowest of the consecutive blocks that were replaced by different ones, and how many such
+    /// blocks there are so far.
     replaced: Option<(LostBlock, u64)>,
     /// The newest deep reorganisation. Its time is 0 until [`Self::set_time`] is called.
     newest: Option<Reorganisation>,
@@ -123,8 +124,8 @@ impl ReorganisationDetector {
         }
     }
 
-    /// For a ledger that is read from its first block again. It may then be read in another order,
-    /// which gives other ids to the same blocks.
+    /// Call this when the ledger is read from its first block again. It may then be read in another
+    /// order, which gives other ids to the same blocks.
     pub(super) fn forget_lost_blocks(&mut self) {
         self.lost = VecDeque::new();
         self.replaced = None;

@@ -72,9 +72,9 @@ impl LedgerFollower {
         let mut rows = Vec::new();
         let mut dropped = Vec::new();
         for event in self.history.up_to(height) {
-            if let Some(order) = &event.order {
+            if let Some(request) = &event.order {
                 if let Some(verdict) = event.verdict {
-                    rows.push((order.clone(), verdict));
+                    rows.push((request.clone(), verdict));
                 }
             } else if let Some(ended) = &event.ended {
                 dropped.push((event.height, **ended));
@@ -108,7 +108,7 @@ impl LedgerFollower {
     /// Locks and rollbacks last only a moment, and do not count.
     pub fn readable_tip(&self) -> Option<LedgerTip> {
         let is_readable = matches!(self.fault, None | Some(LedgerError::Locked));
-        if !(self.has_reached_end && is_readable && self.damaged_block.is_none()) {
+        if !self.has_reached_end || !is_readable || self.damaged_block.is_some() {
             return None;
         }
         let newest = self.journal.iter().rev().take(LedgerTip::SAMPLE_BLOCKS);
@@ -175,13 +175,13 @@ impl LedgerFollower {
                 EndCause::Unregistered
             }
             None => EndCause::Sold { missing: event.missing },
-            Some(order)
-                if self.network.address_forms().read(&order.sender) == Some(entry.owner) =>
+            Some(request)
+                if self.network.address_forms().read(&request.sender) == Some(entry.owner) =>
             {
                 EndCause::Unregistered
             }
-            Some(order) => {
-                let removal = Removal::read_by_rule(order, IpRule::of(&self.network)).ok();
+            Some(request) => {
+                let removal = Removal::read_by_rule(request, IpRule::of(&self.network)).ok();
                 let reason = removal.and_then(|removal| removal.reason);
                 EndCause::Removed { reason: reason.map(|reason| shorten(reason, TEXT_BYTES_MAX)) }
             }
@@ -197,11 +197,11 @@ impl LedgerFollower {
         let rule = IpRule::of(&self.network);
         let node = entry.address.to_string();
         let sent = self.history.since(Subject::SentBy(entry.owner), number);
-        let mut orders =
+        let mut requests =
             sent.take_while(|event| event.height == height).flat_map(|event| &event.order);
-        orders.any(|order| {
-            order.kind == RegistryRequestKind::Unregister
-                && Removal::read_by_rule(order, rule).is_ok_and(|removal| removal.address == node)
+        requests.any(|request| {
+            request.kind == RegistryRequestKind::Unregister
+                && Removal::read_by_rule(request, rule).is_ok_and(|removal| removal.address == node)
         })
     }
 
@@ -224,7 +224,7 @@ impl LedgerFollower {
     /// `node` last began or ended.
     fn newest_refusal(&self, subject: Subject, node: &Address) -> Option<RefusedRow> {
         let (number, event) = self.history.newest(subject)?;
-        let order = event.order.as_ref()?;
+        let request = event.order.as_ref()?;
         if event.verdict == Some(Verdict::Ok) {
             return None;
         }
@@ -234,20 +234,20 @@ impl LedgerFollower {
             None => {
                 let ending = self.history.newest(Subject::Ended(*node));
                 let is_after_ending = ending.is_none_or(|(ended, _)| number > ended);
-                order.kind == RegistryRequestKind::Register && is_after_ending
+                request.kind == RegistryRequestKind::Register && is_after_ending
             }
         };
         // A row from before the network began may be that of a Python node.
-        let is_ours = event.verdict.is_some() || order.data.contains(&node.to_string());
+        let is_ours = event.verdict.is_some() || request.data.contains(&node.to_string());
         if !still_matters || !is_ours {
             return None;
         }
 
         Some(RefusedRow {
             height: event.height,
-            kind: order.kind,
-            sender: shorten(&order.sender, TEXT_BYTES_MAX),
-            data: shorten(&order.data, TEXT_BYTES_MAX),
+            kind: request.kind,
+            sender: shorten(&request.sender, TEXT_BYTES_MAX),
+            data: shorten(&request.data, TEXT_BYTES_MAX),
             code: event.verdict.map_or("too_early", Verdict::code).to_owned(),
             missing: event.missing,
         })

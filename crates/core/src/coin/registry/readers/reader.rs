@@ -195,6 +195,7 @@ impl Reader {
     }
 }
 
+/// Whether a registry is well formed, and has this digest.
 fn is_right(registry: &[Registered], digest: Hash) -> bool {
     is_well_formed(registry) && registry_digest(registry) == digest
 }
