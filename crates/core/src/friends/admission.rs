@@ -131,12 +131,12 @@ impl AdmissionProgress {
 }
 
 impl<'a> AdmissionForecast<'a> {
-    /// The next seal is of the round `next`. Of two `coming` ballots of one member, the one that is
-    /// listed later replaces the other.
+    /// The next seal is that of `next_round`. Of two `coming` ballots of one member, the one that
+    /// is listed later replaces the other.
     pub(crate) fn new(
         network: &'a Network,
         state: &'a SealedState,
-        next: Round,
+        next_round: Round,
         coming: &[UnsealedBallot],
     ) -> AdmissionForecast<'a> {
         let sealed: Ballots =
@@ -153,7 +153,7 @@ impl<'a> AdmissionForecast<'a> {
             ballots,
             accepted_newcomers: BTreeMap::new(),
         };
-        forecast.simulate_seals(sealed, next, coming);
+        forecast.simulate_seals(sealed, next_round, coming);
         forecast
     }
 
@@ -201,7 +201,12 @@ impl<'a> AdmissionForecast<'a> {
 
     /// Simulates the next seals, from the sealed `ballots` on, to find the round in which each
     /// newcomer is admitted.
-    fn simulate_seals(&mut self, mut ballots: Ballots, next: Round, coming: &[UnsealedBallot]) {
+    fn simulate_seals(
+        &mut self,
+        mut ballots: Ballots,
+        next_round: Round,
+        coming: &[UnsealedBallot],
+    ) {
         let mut decided = self.decided_state.clone();
         let voters = &self.state.voters;
         let sealed = ballots.values().flatten().map(|choice| &choice.decision);
@@ -210,11 +215,11 @@ impl<'a> AdmissionForecast<'a> {
             .filter_map(admitted_member)
             .filter(|member| !decided.is_registered(member))
             .collect();
-        for round in (next.0..next.0.saturating_add(FORECAST_SEALS_MAX)).map(Round) {
+        for round in (next_round.0..next_round.0.saturating_add(FORECAST_SEALS_MAX)).map(Round) {
             if newcomers.is_empty() {
                 return;
             }
-            for ballot in coming.iter().filter(|ballot| ballot.round.max(next) == round) {
+            for ballot in coming.iter().filter(|ballot| ballot.round.max(next_round) == round) {
                 decisions::cast(&mut ballots, ballot.member, ballot.round, &ballot.decisions);
             }
             let counted = ballots.clone();
@@ -229,10 +234,11 @@ impl<'a> AdmissionForecast<'a> {
     /// The admission of an address that has most votes. Voters may differ on its name or weight,
     /// and those votes do not add up.
     fn leading_admission(&self, address: &Address, ballots: &Ballots) -> Option<Decision> {
-        let all = decisions::tally(ballots, &self.state.voters, &self.decided_state, self.network);
-        let all =
-            all.into_iter().filter(|tally| admitted_member(&tally.decision) == Some(*address));
-        all.max_by_key(|tally| tally.weight).map(|tally| tally.decision)
+        let tallies =
+            decisions::tally(ballots, &self.state.voters, &self.decided_state, self.network);
+        let admissions =
+            tallies.into_iter().filter(|tally| admitted_member(&tally.decision) == Some(*address));
+        admissions.max_by_key(|tally| tally.weight).map(|tally| tally.decision)
     }
 
     /// Groups the voters into yes, no and silent, and works out how many more votes are needed.

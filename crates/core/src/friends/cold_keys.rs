@@ -1,12 +1,13 @@
 //! Which member has which cold key, and which keys we therefore vote for
 //! (`docs/protocol/04-keys.md`).
 //!
-//! All of it follows from sealed records in their order. So nodes agree without a rule, and nothing
-//! is stored.
+//! All of this follows from the sealed records, in their order. So all nodes agree on it without a
+//! consensus rule, and nothing is stored.
 //!
-//! After a `board` order we vote for the member's new key. A vote of the operator about the old key
-//! comes first, or a member could escape a drop. If the new key is admitted all the same, the node
-//! turns that vote into the same vote about the new key, with its old age.
+//! When a cold key names a new key for a member's node, we vote to admit the new key. We do not if
+//! our operator has a vote about the old key, or a member could escape being dropped by changing
+//! its key. If the new key is admitted all the same, the operator's vote becomes the same vote
+//! about the new key, and keeps its age.
 
 use std::collections::BTreeMap;
 

@@ -12,9 +12,9 @@
 //!   one, two members could displace each other's requests for ever.
 //!
 //! The member who has made an invitation can *revoke* it, and every member then refuses it. Any
-//! other member can only *decline* a request, which hides it on its own node and counts as its no:
-//! or a single one could keep all newcomers from being seen. Once so many voters have declined that
-//! the rest cannot admit the applicant, no node shows the request any more.
+//! other member can only *decline* a request, which hides it on that member's node and counts as
+//! its no. Otherwise a single member could keep all newcomers from being seen. Once so many voters
+//! have declined that the rest cannot admit the applicant, no node shows the request any more.
 //!
 //! A revocation is stored as if the inviter had used the invitation up.
 
@@ -284,11 +284,13 @@ impl JoinRequests {
         let held = self.requests.get(&revocation.invitation);
         let is_open =
             held.is_none_or(|held| held.inviter == *inviter && held.revocation().is_none());
-        let others = self.requests.values().filter(|invited| invited.request.applicant == *inviter);
+        // A revocation is stored as a request whose applicant is the inviter.
+        let revocations =
+            self.requests.values().filter(|invited| invited.request.applicant == *inviter);
         is_open
             && now < until.plus(INVITATION_MS)
             && !expires_too_late(until, now)
-            && others.count() < REVOCATIONS_PER_MEMBER_MAX
+            && revocations.count() < REVOCATIONS_PER_MEMBER_MAX
     }
 
     /// Keeps a revocation that this member has signed.

@@ -100,12 +100,17 @@ impl BallotKeeper {
         {
             // Under rules 2, the seal that carries out the rest of the profile has room for one
             // decision on members. Seals take the lowest first.
-            let beside = if sealed.state.rule_set().decides_settings_together() {
+            let member_decision = if sealed.state.rule_set().decides_settings_together() {
                 self.decisions().into_iter().filter(|decision| decision.member().is_some()).min()
             } else {
                 None
             };
-            return upgrade.into_iter().chain(beside).chain(switch).take(BALLOT_MAX).collect();
+            return upgrade
+                .into_iter()
+                .chain(member_decision)
+                .chain(switch)
+                .take(BALLOT_MAX)
+                .collect();
         }
 
         let mut whole = self.decisions();
@@ -243,8 +248,10 @@ impl BallotKeeper {
         votes.retain_mut(|vote| {
             let was_counted = vote.is_counted;
             vote.is_counted = shown.iter().any(|choice| choice.decision == vote.decision);
-            let is_over = was_counted && !vote.is_counted;
-            !is_over && is_fresh(vote.since, round, network) && !state.is_decided(&vote.decision)
+            let has_left_sealed_state = was_counted && !vote.is_counted;
+            !has_left_sealed_state
+                && is_fresh(vote.since, round, network)
+                && !state.is_decided(&vote.decision)
         });
 
         if votes != self.votes() {

@@ -9,7 +9,7 @@ use crate::types::clock::SealIndex;
 use crate::types::name::Name;
 use crate::types::network::{Founder, Network};
 
-/// The most registries that one lookup reads. That of a large network takes 400 KiB.
+/// The most registries that one lookup reads. The registry of a large network takes 400 KiB.
 const REGISTRIES_PER_LOOKUP_MAX: usize = 64;
 
 /// What a member was called at a seal.

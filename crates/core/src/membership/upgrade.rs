@@ -18,7 +18,8 @@ use crate::types::network::{
     Network, PACE_MS, PRIVATE, Parameter, Profile, SWITCH_PARAMETER_ID, Setting, Source,
 };
 
-/// The key suffix of the row with the operator's vote on the switch. That on rules 2 has none.
+/// The key suffix of the row with the operator's vote on the switch. The row with the vote on
+/// rules 2 has no suffix.
 const SWITCH_VOTE_KEY_SUFFIX: &[u8] = b"switch";
 
 /// Whether our operator wants rules 2, and the switch.
@@ -115,7 +116,8 @@ impl UpgradeVotes {
         let settings =
             self.wanted_profile(state, round, network).map(Profile::settings_to_vote_for);
         state.extension_parameter(PRIVATE).is_none()
-            && settings.iter().flatten().any(|setting| setting.parameter == PRIVATE)
+            && settings
+                .is_some_and(|settings| settings.iter().any(|setting| setting.parameter == PRIVATE))
     }
 
     fn wanted_profile(

@@ -1,12 +1,13 @@
 //! Fills an empty database from an export, which it trusts no more than it would trust a peer.
 //!
 //! Seals are verified from genesis on, one after another or by links. Blocks must link to each
-//! other, and each run of them must end in one that a seal or a path proves. The numbers of the
-//! records show that none is left out, or `audit.rs` does. The head is checked as in a jump. Only
-//! old readings of the figures cannot be proven.
+//! other, and each run of blocks must end in a block that a seal or a Merkle path proves. The
+//! numbers of the records show that no record is left out. If they have gaps, `audit.rs` checks
+//! that snapshots replace the missing records. The head is checked as in a jump. Only old readings
+//! of the figures cannot be proven.
 //!
-//! What it writes counts only when [`Import::finish`] has succeeded, so it goes into a database of
-//! its own.
+//! What an import writes counts only when [`Import::finish`] has succeeded, so it goes into a
+//! database of its own.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -268,11 +269,10 @@ impl Import {
         let follows = checkpoint.index == before.index + 1 && before.may_precede(&checkpoint);
         let voters = if follows { self.position.voters.as_ref() } else { None };
 
+        let replaces_voters = listed.is_some_and(|listed| listed.voters.is_some());
         let is_certified = match voters {
             // A listed checkpoint that replaces the voters has no certificate.
-            _ if listed.is_some_and(|listed| listed.voters.is_some()) => {
-                checkpoint.index > before.index
-            }
+            _ if replaces_voters => checkpoint.index > before.index,
             Some(voters) => {
                 let checked = Electorate::new(voters).check(
                     &seal.certificate,
@@ -402,7 +402,8 @@ impl Import {
         ctx: &mut EventContext,
         piece: ExportPiece,
     ) -> Result<(), ImportError> {
-        match (std::mem::replace(&mut self.head, HeadImportStage::Awaited), piece) {
+        let stage = std::mem::replace(&mut self.head, HeadImportStage::Awaited);
+        match (stage, piece) {
             (HeadImportStage::Awaited, ExportPiece::Base(base)) => {
                 let start = PendingSyncBase::new(base, &self.position.checkpoint, &self.network)
                     .filter(|start| *start.seal() == self.position.checkpoint);
@@ -441,9 +442,9 @@ impl Import {
         ctx: &mut EventContext,
         start: &mut PendingSyncBase,
     ) -> Result<HeadImportStage, ImportError> {
-        let mut signatures = usize::MAX;
+        let mut signature_budget = usize::MAX;
         let is_verified =
-            start.verify(&mut signatures, &self.network, &self.verifier) == Some(true);
+            start.verify(&mut signature_budget, &self.network, &self.verifier) == Some(true);
         if !is_verified || !start.matches_stored_seals(&ctx.db, SealIndex::MAX) {
             return Err(ImportError::Head);
         }

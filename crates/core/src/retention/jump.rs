@@ -180,11 +180,11 @@ impl Jump {
 
         let mut attempt = self.attempt.take()?;
         self.due = None;
-        let late = attempt
+        let overdue = attempt
             .pending_requests
             .iter()
             .filter(|(id, (_, until))| *until <= now || peers.get(**id).is_none());
-        for peer in late.map(|(id, _)| *id).collect::<Vec<_>>() {
+        for peer in overdue.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.drop_failed_peer(&mut attempt, peers, peer, now, DOUBLINGS_FOR_TIMEOUT);
         }
 
@@ -436,11 +436,11 @@ impl Jump {
         let is_sent =
             self.send_request(ctx, attempt, peer, |request| download.next_request(request));
         if !is_sent {
-            let most = ctx.budget.left_for(SignatureConsumer::Certificates);
-            let mut left = most;
+            let allowed = ctx.budget.left_for(SignatureConsumer::Certificates);
+            let mut left = allowed;
             let verified =
                 download.start.as_mut()?.verify(&mut left, &self.network, &self.verifier);
-            ctx.budget.spend(most - left);
+            ctx.budget.spend(allowed - left);
             match verified {
                 Some(true) => {
                     return Some(VerifiedJump { links: download.links, base: download.start? });
@@ -512,7 +512,8 @@ fn trusted_root(db: &dyn DbView, chain: &Chain) -> Trusted {
     if listed.checkpoint.index >= sealed.seal.index {
         return listed;
     }
-    // Proofs go on from a seal with those who could sign it, so the links must connect to these.
+    // A proof continues from a seal with the voters who could sign that seal. So the links must
+    // connect to those voters.
     let signers = links::signed_seal(db, network, sealed.seal.index).map(|link| link.voters);
     Trusted::from_checkpoint(sealed.checkpoint, signers.as_ref().unwrap_or(&sealed.state.voters))
 }

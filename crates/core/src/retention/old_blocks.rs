@@ -1,4 +1,4 @@
-//! Sealed blocks that are not applied, only kept: how one is read for others, checked and stored.
+//! Reads, checks and stores old sealed blocks. A node keeps such blocks, but does not apply them.
 
 use std::collections::BTreeMap;
 

@@ -53,11 +53,12 @@ impl HistoryServer<'_> {
         (codec::encode(&answer).len() + size_of::<u64>() <= BODIES_BYTES_MAX).then_some(answer)
     }
 
-    /// Reads one page of the blocks from `next` to `until`: `all` of them, or those with records.
-    /// Their paths lead to the root over the first `size` blocks. `None` if we lack some data.
+    /// Reads one page of the blocks from `next_height` to `until`: `all` of them, or those with
+    /// records. Their paths lead to the root over the first `size` blocks. `None` if we lack some
+    /// data.
     fn read_page(
         &self,
-        mut next: Height,
+        mut next_height: Height,
         until: Height,
         size: u64,
         all: bool,
@@ -67,10 +68,10 @@ impl HistoryServer<'_> {
         let mut blocks: Vec<OldBlock> = Vec::new();
         let mut bytes = 0;
         for _ in 0..OLD_BLOCKS_PER_ANSWER_MAX {
-            let from = if all { next } else { self.index.at_or_above(db, next) };
+            let from = if all { next_height } else { self.index.at_or_above(db, next_height) };
             let Some(point) = pruned::block_from(db, from).filter(|point| point.height <= until)
             else {
-                next = until.next();
+                next_height = until.next();
                 break;
             };
 
@@ -85,7 +86,7 @@ impl HistoryServer<'_> {
             if is_wanted {
                 blocks.push(block);
             }
-            next = point.height.next();
+            next_height = point.height.next();
             if bytes >= PAGE_BYTES || (!all && blocks.len() == MERKLE_PATHS_PER_PAGE_MAX) {
                 break;
             }
@@ -95,6 +96,6 @@ impl HistoryServer<'_> {
         if all && let Some(last) = blocks.last_mut() {
             last.path = Some(history::inclusion(db, last.header.header.height, size)?.path);
         }
-        Some(PastAnswer::Blocks { blocks, next })
+        Some(PastAnswer::Blocks { blocks, next: next_height })
     }
 }

@@ -188,9 +188,11 @@ impl PruneStep<'_, '_> {
         }
 
         if let Some(before) = tables::seal(self.db, self.progress.seal) {
-            let over = BTreeSet::from([self.progress.seal, before.registry_at, before.voters_at]);
-            for index in over {
-                if ![SealIndex::GENESIS, stored.registry_at, stored.voters_at].contains(&index) {
+            let candidates =
+                BTreeSet::from([self.progress.seal, before.registry_at, before.voters_at]);
+            let still_needed = [SealIndex::GENESIS, stored.registry_at, stored.voters_at];
+            for index in candidates {
+                if !still_needed.contains(&index) {
                     self.db.delete(Table::Seals, tables::index_key(index));
                 }
             }
@@ -243,9 +245,10 @@ impl PruneStep<'_, '_> {
     /// Keeps only the last figures of each day, with the registry that says who is paid.
     fn keep_only_daily_figures(&mut self, seal: &Checkpoint) {
         let key = seal.round.0.to_be_bytes();
-        let next = self.db.next(Table::Figures, &seal.round.next().0.to_be_bytes());
-        let next = next.and_then(|(key, _)| Some(Round(u64::from_be_bytes(key.try_into().ok()?))));
-        if next.is_some_and(|next| self.day_of(next) == self.day_of(seal.round)) {
+        let next_row = self.db.next(Table::Figures, &seal.round.next().0.to_be_bytes());
+        let next_round =
+            next_row.and_then(|(key, _)| Some(Round(u64::from_be_bytes(key.try_into().ok()?))));
+        if next_round.is_some_and(|round| self.day_of(round) == self.day_of(seal.round)) {
             self.db.delete(Table::Figures, key.to_vec());
         } else if self.db.get(Table::Figures, &key).is_some()
             && let Some((_, registry)) =

@@ -19,7 +19,8 @@ const HIDDEN_TOPICS_MAX: usize = 16;
 const WAITING_RECORDS_MAX: usize = 50;
 /// The most bytes that [`RecordSearch::read_newest`] reads.
 const NEWEST_BYTES_MAX: usize = 4 << 20;
-/// It asks for so many records at a time, to keep within those bytes.
+/// [`RecordSearch::read_newest`] asks for this many records at a time, to keep within
+/// [`NEWEST_BYTES_MAX`].
 const RECORDS_PER_SEARCH: usize = 16;
 /// How the topics of the store and of the EVM begin.
 const BUILT_IN_PROGRAMS: [&str; 2] = ["kv1:", "evm1:"];
@@ -32,7 +33,8 @@ pub struct RecordSearch<'a> {
     index_selection: Selection,
     /// If the records of programs are left out: their topics, as far as we have met them.
     hidden_program_topics: Option<RefCell<BTreeSet<String>>>,
-    /// Whether a program has written a text. It is asked only while their records are left out.
+    /// Tells whether the content of a record was written by a program. It is called only while the
+    /// records of programs are left out.
     is_batch: fn(&str) -> bool,
 }
 
@@ -45,7 +47,8 @@ pub struct PageRequest {
     pub skip: usize,
 }
 
-/// Whether only hypernode itself writes under a topic. Others with a colon may be a person's.
+/// Whether only hypernode itself writes under a topic. Any other topic may be a person's, even if
+/// it has a colon.
 pub fn is_built_in_topic(topic: &str) -> bool {
     let is_of_built_in = BUILT_IN_PROGRAMS.iter().any(|prefix| topic.starts_with(prefix));
     is_program_topic(topic) && (is_of_built_in || !is_topic_of_calls(topic))
@@ -171,8 +174,8 @@ impl<'a> RecordSearch<'a> {
 
             let count = Some(RECORDS_PER_SEARCH.min(count - records.len()));
             let page = self.search_backward(lowest, before, PageRequest { count, skip });
-            position =
-                page.older.map(|older| (older, page.skip)).filter(|next| *next != (before, skip));
+            let next_position = page.older.map(|older| (older, page.skip));
+            position = if next_position == position { None } else { next_position };
 
             bytes += page.records.iter().map(|record| record.content.len()).sum::<usize>();
             records.extend(page.records);
@@ -225,7 +228,7 @@ impl<'a> RecordSearch<'a> {
 
     fn is_of_known_program(&self, topic: &str) -> bool {
         is_built_in_topic(topic)
-            || is_topic_of_calls(topic) && snapshots(self.db, topic).next().is_some()
+            || (is_topic_of_calls(topic) && snapshots(self.db, topic).next().is_some())
     }
 
     /// Whether a record is left out. If so, its topic is noted.

@@ -119,7 +119,8 @@ pub fn scan_message_ids(
     }
 
     let mut lowest = tip_height(db).next();
-    let mut budget = ScanBudget::new(true);
+    let has_count_limit = true;
+    let mut budget = ScanBudget::new(has_count_limit);
     while lowest > Height(0) && budget.has_remaining() {
         lowest = Height(lowest.0 - 1);
         if let Some((point, list)) = budget.read_and_count_block(db, lowest) {

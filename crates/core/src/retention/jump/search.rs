@@ -123,8 +123,9 @@ impl SealChainSearch {
                 ));
             };
             if !self.trusted.leads_to(goal) {
-                let probe = SealBisection::new(self.trusted.checkpoint.index, goal.index());
-                return Ok(SearchStep::Link(self.bisection.get_or_insert(probe).next_index()));
+                let bisection = SealBisection::new(self.trusted.checkpoint.index, goal.index());
+                let next_index = self.bisection.get_or_insert(bisection).next_index();
+                return Ok(SearchStep::Link(next_index));
             }
             self.link_being_verified = self.target_seal.take().map(|goal| (goal, 0));
         }
@@ -146,8 +147,8 @@ impl SealChainSearch {
         let electorate =
             link.checked_electorate(&self.trusted, network).map_err(|_| SeekError::Unconnected)?;
 
-        let most = ctx.budget.left_for(SignatureConsumer::Certificates);
-        let mut left = most;
+        let allowed = ctx.budget.left_for(SignatureConsumer::Certificates);
+        let mut left = allowed;
         let verified = electorate.check_weight(&link.certificate).and_then(|()| {
             electorate.verify_within_budget(
                 &link.certificate,
@@ -158,7 +159,7 @@ impl SealChainSearch {
                 verifier,
             )
         });
-        ctx.budget.spend(most - left);
+        ctx.budget.spend(allowed - left);
         let is_verified = verified.map_err(|_| SeekError::Invalid { checked_signatures: done })?;
         if !is_verified {
             self.link_being_verified = Some((link, done));
@@ -170,8 +171,8 @@ impl SealChainSearch {
         if self.verified_links.len() > LINKS_PER_PROOF_MAX {
             return Err(SeekError::Unconnected);
         }
-        // Without a target left, this link was the target. If it was that for a listed checkpoint,
-        // the search goes on to the peer's newest seal.
+        // If no target is left, this link was the target. If that target stood for the listed
+        // checkpoint, the search goes on to the peer's newest seal.
         if self.target_seal.is_none() {
             self.is_complete = self.required_checkpoint.is_none();
             self.required_checkpoint = None;

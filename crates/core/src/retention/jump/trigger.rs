@@ -28,7 +28,8 @@ pub(crate) struct JumpTrigger {
     far_behind_since: Option<Monotonic>,
     /// Since when a peer has pruned blocks that we lack, and the index of our adopted seal then.
     needed_blocks_pruned_since: Option<(Monotonic, SealIndex)>,
-    /// `Peers::changes`, the index of our seal and `avoids_jumps` when there was last no reason to jump.
+    /// The inputs of the last evaluation that found no reason to jump: `Peers::changes`, the index
+    /// of our seal, and `avoids_jumps`.
     idle_with: Option<(u64, SealIndex, bool)>,
 }
 
