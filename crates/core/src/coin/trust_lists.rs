@@ -163,7 +163,7 @@ impl TrustLists {
         }
     }
 
-    /// Which of a peer's lists to ask for, in an order in which each can be checked when it arrives.
+    /// Which of a peer's lists to ask for, in an order in which each can be checked on arrival.
     fn wanted_of(&self, held: &[(u32, Hash)]) -> Vec<Hash> {
         if !self.has_room() {
             return Vec::new();

@@ -81,14 +81,14 @@ pub(crate) struct Inquiry {
     seen_at: BTreeMap<PublicKey, Ipv4Addr>,
     /// When the last visit began. `None` while we need no report.
     visit_began_at: Option<Monotonic>,
-    /// When the node last started, got a new setting, or saw news about itself in the ledger. `None`
-    /// until the next tick.
+    /// When the node last started, got a new setting, or saw news about itself in the ledger.
+    /// `None` until the next tick.
     owner_waits_since: Option<Monotonic>,
     /// The height at which we last saw ourselves registered since the start.
     last_seen_height: Option<u64>,
     is_member: bool,
-    /// How often the shell has set the intended registration. It does so once at the start. A second
-    /// time shows that the owner is at work, and waits for news even if the node is a member.
+    /// How often the shell has set the intended registration. It does so once at the start. A
+    /// second time shows that the owner is at work, and waits for news even on a member's node.
     times_intended: u8,
     /// `tick` has no work before this time, unless the number of peers has changed.
     next_tick_at: Monotonic,

@@ -15,8 +15,8 @@
 //! line is not filled with copies.
 //!
 //! It would not be safe to believe a third of the voters instead. The hostile voters would then
-//! need only one honest voter on a PoW fork. Besides, where most voters are boards, fewer than a
-//! third have a ledger.
+//! need only one honest voter on a PoW fork. Besides, most voters are boards, so fewer than a third
+//! may have a ledger.
 
 mod reader;
 
