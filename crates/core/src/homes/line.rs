@@ -142,8 +142,8 @@ impl HomeLine {
             && (!self.is_isolated() || self.has_waited_for_members(now))
     }
 
-    /// A failed probe of a public target says nothing if it began before the first of these times.
-    /// It counts if it ended before the second.
+    /// Returns two times. A failed probe of a public target says nothing if it began before the
+    /// first, since our line may have been dead. It counts if it ended before the second.
     pub fn probe_limits(&self, now: Now) -> (Timestamp, Timestamp) {
         let void_until = self.tester.void_until(now.mono);
         let cleared_until = self.tester.cleared_until(now.mono);
@@ -168,8 +168,8 @@ impl HomeLine {
             self.undated_outage = Some(outage);
         }
 
-        let mut effects =
-            Effects { starts_test: self.tester.start_test_if_due(now.mono), ..Effects::default() };
+        let starts_test = self.tester.start_test_if_due(now.mono);
+        let mut effects = Effects { starts_test, ..Effects::default() };
         if observed.is_clock_right {
             let is_downtime_recorded = self.record_downtime(now, observed);
             if is_downtime_recorded {
@@ -299,8 +299,8 @@ impl HomeLine {
     }
 
     fn record_unreachable(&mut self, now: Now, observed: &Observations) {
-        for member in observed.links.iter().map(|link| &link.key).chain(&observed.no_longer_missed)
-        {
+        let connected = observed.links.iter().map(|link| &link.key);
+        for member in connected.chain(&observed.no_longer_missed) {
             self.verdicts.end_unreachable(member, now.wall);
         }
         if self.state() == LineState::Works && self.has_waited_for_members(now.mono) {

@@ -113,13 +113,13 @@ impl Outages {
         newest_block: Timestamp,
         db: &dyn DbView,
     ) -> Outages {
-        let mut held = rows::load(db);
+        let mut logs = rows::load(db);
         let stored =
-            held.remove(&own_address).map(|own| (own.log, own.complete_until.max(newest_block)));
+            logs.remove(&own_address).map(|own| (own.log, own.complete_until.max(newest_block)));
         Outages {
             own_address,
             recorder: OutageRecorder::new(stored, now),
-            peer_logs: held,
+            peer_logs: logs,
             exchanges: BTreeMap::new(),
             own_writes: WriteLimiter::default(),
             peer_writes: WriteLimiter::default(),
@@ -167,7 +167,8 @@ impl Outages {
 
         let before = self.recorder.log().clone();
         let horizon = retention_start(sealed_time);
-        self.recorder.update(ctx.now, observations, !connected.is_empty(), horizon);
+        let is_connected = !connected.is_empty();
+        self.recorder.update(ctx.now, observations, is_connected, horizon);
         for (member, held) in &self.peer_logs {
             self.recorder.record_short_power_cut(member, &held.log);
         }

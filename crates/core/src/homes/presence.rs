@@ -282,7 +282,8 @@ impl Presence {
         self.connected_since.map_or(0, |since| now.since(since))
     }
 
-    /// Whether a life sign is the one that we hold of a member that is there. Each peer passes it on.
+    /// Whether we hold this life sign already, and its member is online. Such repetitions are
+    /// common, since each peer passes the sign on.
     pub(crate) fn is_repetition(&self, sign: &LifeSign) -> bool {
         self.members
             .get(&sign.member)
@@ -370,7 +371,9 @@ impl Presence {
 
     /// The goodbye that this node sends to everybody before it ends.
     pub fn farewell(&self, now: Now, identity: Identity<'_>) -> LifeSign {
-        LifeSign::sign(identity, self.next_life_sign_time(now), true, false)
+        let is_leaving = true;
+        let can_tell = false;
+        LifeSign::sign(identity, self.next_life_sign_time(now), is_leaving, can_tell)
     }
 
     /// When `tick` has something to do next.
@@ -493,7 +496,8 @@ impl Presence {
         member.lost_at = (!closed.is_routine()).then_some(now.mono);
         let heard_at = peer.heard_at(now);
         member.seen_at = Some(heard_at);
-        // A peer that closes for these reasons runs. And searches would only add to an overload.
+        // A peer that closes for a timeout or a duplicate is still running. During an overload,
+        // searches would only add to it.
         let is_lost = !closed.is_routine()
             && !matches!(peer.bye, Some(ByeReason::Timeout | ByeReason::Duplicate))
             && !peers.is_overloaded(now.mono);
@@ -535,7 +539,8 @@ impl Presence {
             self.roll_call = RollCall::default();
             return;
         }
-        if !self.roll_call.update(now, (state, network), has_heartbeat) {
+        let was_updated = self.roll_call.update(now, (state, network), has_heartbeat);
+        if !was_updated {
             return;
         }
         let present = peers.masternodes().filter_map(|peer| peer.key).chain([peers.own_key()]);
@@ -602,8 +607,10 @@ impl Presence {
 
         let others = state.active().count().saturating_sub(1 + away);
         let since = self.own_uplink_down_since.or(first_noticed_at);
-        let is_long = since.is_some_and(|since| now.wall >= since.plus(ASSUME_CUT_OFF_MAX_MS));
-        let is_cut_off = missing >= 2 && (self.is_alone || (2 * missing > others && !is_long));
+        let has_lasted_long =
+            since.is_some_and(|since| now.wall >= since.plus(ASSUME_CUT_OFF_MAX_MS));
+        let is_cut_off =
+            missing >= 2 && (self.is_alone || (2 * missing > others && !has_lasted_long));
         self.own_uplink_down_since = if is_cut_off { since } else { None };
     }
 
@@ -634,9 +641,9 @@ impl Presence {
                 // The answer may be stuck in a queue, or dropped. Its time begins with the next search.
                 absence.restart_deadlines(now, SEARCH_AGAIN_MS);
             }
-            let is_far_off = lacks_open_port
+            let waits_for_open_port = lacks_open_port
                 && ctx.now.wall.since(absence.noticed_at) < WITHOUT_OPEN_PORT_WAIT_MS;
-            if self.own_uplink_down_since.is_some() || is_far_off {
+            if self.own_uplink_down_since.is_some() || waits_for_open_port {
                 // We go on searching. The members that we still reach learn from it who is missing
                 // here, and so find out that they are cut off, too.
                 absence.counts_as_away_at =
@@ -674,8 +681,8 @@ impl Presence {
         }
     }
 
-    /// After a seal: forgets former members. And a member is online if a block contains a message
-    /// that it has signed after it went missing.
+    /// After a seal, forgets former members. Also marks a member as online if a block contains a
+    /// message that it has signed after it went missing.
     pub fn sealed(&mut self, ctx: &mut EventContext, state: &SealedState, network: &Network) {
         self.members.retain(|key, _| state.member(&network.address_of(key)).is_some());
         for heard in &state.heard {
@@ -719,11 +726,11 @@ impl Presence {
 
     /// The time for our next life sign: later than that of the last one, or others would ignore it.
     fn next_life_sign_time(&self, now: Now) -> Timestamp {
-        let last = self
+        let earliest = self
             .own_life_sign
             .map_or(Timestamp(0), |sign| sign.at.plus(CHANGED_LIFE_SIGN_GAP_MIN_MS));
         // A sign from when our clock was far ahead was ignored by all.
-        if last > now.wall.plus(AHEAD_MS) { now.wall } else { last.max(now.wall) }
+        if earliest > now.wall.plus(AHEAD_MS) { now.wall } else { earliest.max(now.wall) }
     }
 }
 

@@ -38,9 +38,9 @@ struct Attempt {
     id: Hash,
     /// The reader whose turn it is, and those after it. Empty once the attempt has ended.
     readers: VecDeque<PublicKey>,
-    /// The connection on which the first of them has got the request.
+    /// The connection on which the current reader has got the request.
     asked_on: Option<PeerId>,
-    /// When the turn of the first of them ends.
+    /// When the current reader's turn ends.
     turn_ends_at: Monotonic,
     is_sent: bool,
 }

@@ -32,7 +32,7 @@ impl FormerMembers {
         self.0.contains_key(board)
     }
 
-    /// Adds those that have `left` with this seal, and forgets those that left long ago.
+    /// Adds the boards that have `left` with this seal, and forgets the boards that left long ago.
     pub(super) fn update(&mut self, db: &mut Overlay, sealed_at: Timestamp, left: &[PublicKey]) {
         self.0.retain(|board, left_at| {
             let is_kept = sealed_at.since(*left_at) < SERVED_MS && !left.contains(board);

@@ -89,12 +89,13 @@ impl Serving {
         let Some(board) = peer.key else { return };
         let id = alert.id(&board);
         if self.sent_ids.contains(&id) {
-            return ctx.out.send(peer.id, PeerMessage::Delegation(DelegationMessage::Sent(id)));
+            ctx.out.send(peer.id, PeerMessage::Delegation(DelegationMessage::Sent(id)));
+            return;
         }
 
         let now = ctx.now.mono;
         self.forget_expired(now);
-        // The board has connected again, and the time of its first request goes on.
+        // The board has connected again and repeats its request. The first deadline still holds.
         if let Some(open) = self.open.get_mut(&id) {
             open.start_by = open.received_at.plus(START_MS_MAX);
             return;

@@ -11,11 +11,11 @@ use serde::{Deserialize, Serialize};
 use super::verdicts::{LineVerdict, VerdictKind};
 use crate::types::clock::{Monotonic, Now, Timestamp};
 
-/// The time between two marks. A power cut is dated to the middle, so it is half of this off at
-/// most. With one block for each mark, a day costs the card less than 5 MiB.
+/// The time between two marks. A power cut is dated to the middle of the interval, so the error is
+/// at most half of it. With one disk block for each mark, a day writes less than 5 MiB to the card.
 const MARK_INTERVAL_MS: u64 = 70_000;
-/// The interval while members are connected. They usually know the time better, so the card is
-/// spared.
+/// The time between two marks while members are connected. They usually know better when our power
+/// failed, so we write to the card less often.
 const WITNESSED_MARK_INTERVAL_MS: u64 = 120_000;
 /// A member may have last heard us this long before our last mark, since pings are rare.
 const PING_GAP_MS: u64 = 30_000;
@@ -101,7 +101,7 @@ impl Downtime {
         self.heard_at.is_some()
     }
 
-    /// The clock must be right by now.
+    /// Says why the node did not run, and from when to when. The clock must be right by now.
     pub(super) fn verdict(&self, now: Now, boot: Boot, started_at: Monotonic) -> LineVerdict {
         let mark = self.mark;
         let started = now.wall_time_of(started_at);

@@ -86,7 +86,7 @@ impl Tester {
         Tester { started_at: now, returned_at: now, ..Tester::default() }
     }
 
-    /// Takes the line for down until something answers, because the previous run has left it so.
+    /// Counts the line as down until something answers, because it was down when the last run ended.
     pub(super) fn resume_outage(&mut self) {
         self.down_since = Some(self.started_at);
     }
@@ -166,8 +166,9 @@ impl Tester {
         self.passive_witnesses = usize::from(!observed.is_clock_right && self.has_hosts)
             + usize::from(has_lost_route) * WITNESSES_NEEDED;
         let targets = evidence.hosts.len();
-        let possible = observed.host_count + usize::from(targets == 0) + self.passive_witnesses;
-        self.can_decide = possible >= WITNESSES_NEEDED;
+        let possible_witnesses =
+            observed.host_count + usize::from(targets == 0) + self.passive_witnesses;
+        self.can_decide = possible_witnesses >= WITNESSES_NEEDED;
 
         let new_answer = evidence.answered_at.filter(|at| Some(*at) != self.seen_answer);
         self.seen_answer = evidence.answered_at;
@@ -195,13 +196,17 @@ impl Tester {
     }
 
     pub(super) fn start_test_if_due(&mut self, now: Monotonic) -> bool {
-        let pause_ms = match (self.down_since, self.doubts, self.lost_members_at) {
-            (Some(_), ..) => SHORT_PAUSE_MS,
-            (None, Some(_), _) => PAUSE_MIN_MS,
-            (None, None, Some(lost_at)) if self.has_hosts => {
-                (now.since(lost_at.max(self.returned_at)) / 10).clamp(SHORT_PAUSE_MS, LONG_PAUSE_MS)
-            }
-            (None, None, _) => return false,
+        let pause_ms = if self.down_since.is_some() {
+            SHORT_PAUSE_MS
+        } else if self.doubts.is_some() {
+            PAUSE_MIN_MS
+        } else if self.has_hosts
+            && let Some(lost_at) = self.lost_members_at
+        {
+            let lost_for_ms = now.since(lost_at.max(self.returned_at));
+            (lost_for_ms / 10).clamp(SHORT_PAUSE_MS, LONG_PAUSE_MS)
+        } else {
+            return false;
         };
         let is_due = self.testing_since.is_none()
             && self.last_test_end.is_none_or(|end| now.since(end) >= pause_ms);
@@ -215,7 +220,8 @@ impl Tester {
         let Some(began) = self.testing_since.take() else { return };
         self.last_test_end = Some(now);
         let TestResult::Silent { targets, others, is_contact_a_target } = result else {
-            return self.on_proof(now);
+            self.on_proof(now);
+            return;
         };
         if self.proven_at >= Some(began) {
             return;
@@ -229,7 +235,8 @@ impl Tester {
         let is_still_down = self.down_since.is_some() && targets + others > 0;
         if called + self.passive_witnesses < WITNESSES_NEEDED && !is_still_down {
             self.undecided_at = Some(began);
-            return self.end_trouble(began);
+            self.end_trouble(began);
+            return;
         }
 
         // One lost packet must not become an outage, so it takes a second failed test. Lost members

@@ -129,7 +129,8 @@ impl Verdicts {
                 .clone()
                 .map(|verdict| verdict.with_router_boot().overlap_ms(ours.from, ours.to))
                 .fold(0, u64::saturating_add);
-            if ours.to.is_none_or(|to| explained_ms < to.since(ours.from) / 2) {
+            let is_unexplained = ours.to.is_none_or(|to| explained_ms < to.since(ours.from) / 2);
+            if is_unexplained {
                 all.push(*ours);
             } else if theirs.all(|verdict| verdict.kind == Moved) {
                 all.push(LineVerdict { kind: Moved, ..*ours });
@@ -222,8 +223,8 @@ impl Verdicts {
         self.own.iter().filter_map(|verdict| verdict.to).max().unwrap_or_default()
     }
 
-    /// Adds a verdict about ourselves. In a full list the commonest kind loses its oldest, so that
-    /// a program that keeps crashing does not push out the power cuts.
+    /// Adds a verdict about ourselves. If the list is full, the oldest verdict of the commonest kind
+    /// is dropped, so that a program that keeps crashing does not push out the power cuts.
     pub(super) fn add(&mut self, verdict: LineVerdict) {
         // If the mark could not be written, the next run finds the same downtime again.
         self.own.retain(|own| (own.kind, own.from) != (verdict.kind, verdict.from));
@@ -316,9 +317,9 @@ fn is_retained(verdict: &LineVerdict, newest: Timestamp) -> bool {
 }
 
 fn end_ongoing(verdicts: &mut [LineVerdict], kind: VerdictKind, at: Timestamp) {
-    for verdict in
-        verdicts.iter_mut().filter(|verdict| verdict.kind == kind && verdict.to.is_none())
-    {
+    let ongoing =
+        verdicts.iter_mut().filter(|verdict| verdict.kind == kind && verdict.to.is_none());
+    for verdict in ongoing {
         verdict.to = Some(at.max(verdict.from));
         if kind == LineDown && verdict.duration_ms(at) < DEAD_LINE_MS_MIN {
             verdict.kind = Moved;

@@ -52,10 +52,11 @@ impl History {
         let is_listed = spans.iter().any(|(whole, _)| matches!(whole.value, OnlineState::Out(..)));
         let out = OnlineState::Out(OutageCause::Unknown, OutageReporter::Witnesses);
         for (whole, part) in spans {
-            let is_open = matches!(whole.value, OnlineState::Unknown | OnlineState::Undecided(_));
-            if is_open && (!is_listed || part.duration_ms() > EDGE_MS) {
-                let is_same = whole.duration_ms() - part.duration_ms() <= EDGE_MS;
-                let span = if is_same { whole } else { part };
+            let is_unsettled =
+                matches!(whole.value, OnlineState::Unknown | OnlineState::Undecided(_));
+            if is_unsettled && (!is_listed || part.duration_ms() > EDGE_MS) {
+                let is_nearly_whole = whole.duration_ms() - part.duration_ms() <= EDGE_MS;
+                let span = if is_nearly_whole { whole } else { part };
                 self.states.set(span.from, span.to, out);
             }
         }

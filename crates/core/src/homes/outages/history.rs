@@ -120,8 +120,9 @@ impl UptimeTally {
     /// The member's uptime in thousandths of the known time. It is 1000 only if there was no outage
     /// at all.
     pub fn uptime_per_mille(&self) -> Option<u16> {
-        let part = (self.present_ms * 1000).checked_div(self.present_ms + self.out_ms)?;
-        u16::try_from(part.min(if self.has_outage { 999 } else { 1000 })).ok()
+        let per_mille = (self.present_ms * 1000).checked_div(self.present_ms + self.out_ms)?;
+        let per_mille_max = if self.has_outage { 999 } else { 1000 };
+        u16::try_from(per_mille.min(per_mille_max)).ok()
     }
 }
 

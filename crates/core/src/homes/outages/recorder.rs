@@ -187,7 +187,9 @@ impl OutageRecorder {
             self.add(updated_at, Some(now.wall), OutageObservation::Unrecorded);
         }
         self.update_own_connection(now, is_connected || observations.is_empty());
-        if self.last_observations.as_ref().is_some_and(|last| Rc::ptr_eq(last, observations)) {
+        let is_unchanged =
+            self.last_observations.as_ref().is_some_and(|last| Rc::ptr_eq(last, observations));
+        if is_unchanged {
             for (member, observation) in self.missing_members.clone() {
                 self.update_member(now, member, observation, is_connected);
             }
@@ -433,9 +435,9 @@ impl OutageRecorder {
 
     /// Sorts the log, and shortens it to `LOG_ENTRIES_MAX`.
     ///
-    /// The member with the most entries loses its oldest, so one that keeps coming and going pushes
-    /// out only its own past. Two of its entries become one that says "unknown", because no entry
-    /// would mean that all was well.
+    /// The member with the most entries has its two oldest merged, so a member that keeps coming and
+    /// going pushes out only its own past. The merged entry says "unknown". It cannot simply be
+    /// deleted, because a time without an entry means that all was well.
     fn compact(&mut self) {
         let entries = &mut self.log.entries;
         entries.sort();

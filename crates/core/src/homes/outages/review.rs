@@ -226,7 +226,7 @@ impl<'a> OutageLogReview<'a> {
             Testimony::None | Testimony::Lost(_) => {}
         }
 
-        let mut there = 0;
+        let mut online = 0;
         let mut missing = 0;
         let mut lost = 0;
         let mut has_said_goodbye = false;
@@ -234,7 +234,7 @@ impl<'a> OutageLogReview<'a> {
             let testimony = timeline.at(time);
             match testimony {
                 Testimony::None => {}
-                Testimony::Online => there += 1,
+                Testimony::Online => online += 1,
                 Testimony::Missing(_) => missing += 1,
                 Testimony::Lost(_) => lost += 1,
             }
@@ -245,9 +245,9 @@ impl<'a> OutageLogReview<'a> {
         }
 
         let cause = if has_said_goodbye { OutageCause::Stopped } else { OutageCause::Unknown };
-        if missing >= 2 && missing > there {
+        if missing >= 2 && missing > online {
             OnlineState::Out(cause, OutageReporter::Witnesses)
-        } else if there > 0 {
+        } else if online > 0 {
             OnlineState::Present
         } else if lost >= 2 || own == Testimony::Lost(OutageCause::Stopped) {
             OnlineState::Out(cause, OutageReporter::Witnesses)
@@ -284,7 +284,8 @@ impl<'a> OutageLogReview<'a> {
                 // Once the member's own connection is known to be down, the outage lasts until it
                 // reaches somebody, whatever happens to the others.
                 OnlineState::Out(..) if is_substantial => {
-                    return states.set(span.from, end, span.value);
+                    states.set(span.from, end, span.value);
+                    return;
                 }
                 state if is_substantial => states.set(span.from, span.to, state),
                 _ => states.set(span.from, span.to, OnlineState::Present),
@@ -402,9 +403,9 @@ impl<'a> MemberLog<'a> {
     fn testimony_about(&self, member: &Address) -> Timeline<Testimony> {
         let mut said = Timeline::new(Testimony::None);
         said.set(self.log.since, self.complete_until, Testimony::Online);
-        for (entry, to) in
-            self.entries().filter(|(entry, _)| entry.fact.observed_member() == Some(*member))
-        {
+        let about_member =
+            self.entries().filter(|(entry, _)| entry.fact.observed_member() == Some(*member));
+        for (entry, to) in about_member {
             let testimony = match entry.fact {
                 OutageObservation::Missed { said_goodbye: true, .. } => {
                     Testimony::Missing(OutageCause::Stopped)

@@ -34,9 +34,8 @@ enum Row {
 /// All stored logs, by their writers.
 pub(super) fn load(db: &dyn DbView) -> BTreeMap<Address, PeerOutageLog> {
     let mut logs: BTreeMap<Address, PeerOutageLog> = BTreeMap::new();
-    for (writer, row) in
-        outage_row_keys(db).filter_map(|key| tables::parse(&key[OUTAGE_KEY_PREFIX.len()..]))
-    {
+    let rows = outage_row_keys(db).filter_map(|key| tables::parse(&key[OUTAGE_KEY_PREFIX.len()..]));
+    for (writer, row) in rows {
         let held = logs.entry(writer).or_default();
         match row {
             Row::Span { since, until } => {

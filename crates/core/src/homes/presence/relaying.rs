@@ -66,15 +66,16 @@ impl Presence {
         if let Some(sign) = member.sign
             && sign.at >= lost_at
         {
-            return send(ctx, from, WatchMessage::LifeSign(sign));
+            send(ctx, from, WatchMessage::LifeSign(sign));
+            return;
         }
 
         let is_large = peers.is_large_network();
         let doublings =
             if is_large { member.searches_passed_on.saturating_sub(1).min(8) } else { 0 };
         let pause_ms = ((SEARCH_AGAIN_MS / 2) << doublings).min(SEARCH_PAUSE_MAX_MS);
-        let is_again = member.searched_at.is_some_and(|at| ctx.now.mono < at.plus(pause_ms));
-        if is_again {
+        let is_too_soon = member.searched_at.is_some_and(|at| ctx.now.mono < at.plus(pause_ms));
+        if is_too_soon {
             return;
         }
         if !admit_search(&mut self.search_counts_by_sender, ctx.now.mono, searcher) {
@@ -84,7 +85,8 @@ impl Presence {
         member.searched_at = Some(ctx.now.mono);
         let search = WatchMessage::Search { member: sought, lost_at };
         if let Some(peer) = peers.member(&sought) {
-            return send(ctx, peer, search);
+            send(ctx, peer, search);
+            return;
         }
 
         member.searches_passed_on += 1;

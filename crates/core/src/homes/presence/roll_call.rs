@@ -1,7 +1,8 @@
 //! Finds the members of a large network that have sent no heartbeat in this round.
 //!
-//! There we search only for members whose connection has broken. So a node that has just started
-//! misses nobody, and would take all for running. Heartbeats show who is not, and cost no frame.
+//! In a large network we search only for members whose connection has broken. So a node that has
+//! just started misses nobody, and would assume that all members are running. Missing heartbeats
+//! show which are not, and checking them takes no extra message.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +20,7 @@ const CHECKS_PER_SLOT: u64 = 3;
 #[derive(Debug, Default)]
 pub(super) struct RollCall {
     round: Option<Round>,
-    /// Each of them with the time until which the chain has heard it.
+    /// Each silent member, with the time until which the chain has heard it.
     unheard: BTreeMap<PublicKey, Timestamp>,
     next_check_at: Monotonic,
 }
@@ -39,7 +40,7 @@ impl RollCall {
         self.unheard.remove(member);
     }
 
-    /// Brings the list up to date. That is done a few times in a slot, and then returns true.
+    /// Brings the list up to date, at most a few times in a slot. Returns whether it did so now.
     pub(super) fn update(
         &mut self,
         now: Now,
@@ -54,11 +55,11 @@ impl RollCall {
         self.next_check_at = now.mono.plus(clock.slot_ms / CHECKS_PER_SLOT);
 
         let round = if slot >= ROLL_CALL_SLOT { present } else { present.previous() };
-        let is_new = self.round != Some(round);
+        let is_new_round = self.round != Some(round);
         self.round = Some(round);
         let is_silent =
             |key: &PublicKey| !has_heartbeat(key, round) && !has_heartbeat(key, present);
-        if is_new {
+        if is_new_round {
             let expected =
                 state.heard.iter().filter(|member| state.may_send(&member.address, network));
             let silent = expected.filter(|member| is_silent(&member.public_key));
