@@ -109,7 +109,7 @@ pub struct Watchers {
     /// The members that we watch. There is always an entry under our own key, which holds our
     /// request to our watchers.
     watched: BTreeMap<PublicKey, Watched>,
-    /// Those of them that ask their readers for our statements, and send their own all-clears.
+    /// The watched members that ask their readers for our statements, and send their own all-clears.
     self_reliant: BTreeSet<PublicKey>,
     /// Whether a reader has said since our start that it has raised an alarm about us.
     has_heard_of_alarm: bool,
@@ -160,14 +160,16 @@ impl Watched {
         self.notified_at(Occasion::Away) > self.notified_at(Occasion::Back)
     }
 
-    /// Otherwise a watcher that gets our request later would send the test again.
+    /// Clears the request for a test message once the message has been sent. Otherwise a watcher
+    /// that gets our request later would send the test again.
     fn forget_answered_test(&mut self) {
         if self.notified_at(Occasion::Test) >= self.request.tested_at {
             self.request.tested_at = Timestamp(0);
         }
     }
 
-    /// Any board can write to such a contact, but few have a mail account.
+    /// Whether the owner's contact is a web address. Any board can write to such a contact, while
+    /// few have a mail account.
     fn has_web_contact(&self) -> bool {
         self.request.contact.as_ref().is_some_and(|contact| contact.web_host().is_some())
     }
@@ -180,21 +182,22 @@ impl Watched {
 
     fn count_sent(&mut self, now: Timestamp) {
         let count = self.sent_today(now);
-        let day = if count == 0 { now } else { self.sent.0 };
+        let (counted_day, _) = self.sent;
+        let day = if count == 0 { now } else { counted_day };
         self.sent = (day, count + 1);
     }
 
     /// Replaces statements from a time when the clock was ahead with our own, dated now. They would
     /// count as the last word until that date. Returns whether there were any.
     fn redate_future_statements(&mut self, now: Timestamp, identity: Identity<'_>) -> bool {
-        let latest = now.plus(AHEAD_MS);
-        let last = self.last_notification().copied().filter(|told| told.at > latest);
-        let count = self.told.len();
-        self.told.retain(|_, told| told.at <= latest);
-        if let Some(Told { member, occasion, .. }) = last {
+        let latest_valid = now.plus(AHEAD_MS);
+        let misdated = self.last_notification().copied().filter(|told| told.at > latest_valid);
+        let count_before = self.told.len();
+        self.told.retain(|_, told| told.at <= latest_valid);
+        if let Some(Told { member, occasion, .. }) = misdated {
             self.told.insert(occasion, Told::sign(identity, member, occasion, now));
         }
-        last.is_some() || self.told.len() < count
+        misdated.is_some() || self.told.len() < count_before
     }
 
     /// The message that the owner should receive next, if any.
@@ -520,9 +523,10 @@ impl Watchers {
         // If we were called away after we last heard from the member, it has probably replaced
         // us. Then the other watchers would not believe our statement.
         let called_away_at = self.watched[&self.own_key].last_notification().map(|told| told.at);
-        let is_replaced = presence
-            .last_heard_before_own_outage(member)
-            .is_some_and(|at| Some(at) < called_away_at);
+        let is_replaced = match (presence.last_heard_before_own_outage(member), called_away_at) {
+            (Some(heard_at), Some(called_away_at)) => heard_at < called_away_at,
+            _ => false,
+        };
         let watchers = &watched.request.watchers;
         if is_replaced
             && watchers.iter().any(|key| presence.is_there(key) && presence.can_tell(key))

@@ -32,14 +32,14 @@ pub fn is_following(status: &Status) -> bool {
 pub fn idle_ms_until_next_beat(status: &Status) -> Option<u64> {
     let beats = status.beats.filter(|beats| beats.waiting_since.is_none())?;
     let (round, slot) = status.round.zip(status.slot)?;
-    let rounds = Beats::every(beats.beat_rounds).from(round).0 - round.0;
+    let rounds_to_beat = Beats::every(beats.beat_rounds).from(round).0 - round.0;
     // A node that is alone, has missed a beat, or lacks blocks does not know what the network does.
     let is_up_to_date = is_following(status) && seal_age(status)? <= 1;
-    if rounds == 0 || !is_up_to_date {
+    if rounds_to_beat == 0 || !is_up_to_date {
         return None;
     }
     let passed_ms = u64::from(slot.0) * status.slot_ms;
-    Some(rounds.saturating_mul(status.round_ms).saturating_sub(passed_ms))
+    Some(rounds_to_beat.saturating_mul(status.round_ms).saturating_sub(passed_ms))
 }
 
 /// Rounds since our newest block, not counting idle ones. `None` before the first block.

@@ -66,8 +66,8 @@ impl Calendar {
         Some(hint("first_seal", text))
     }
 
-    /// Whether the node was started before the first seal was overdue. One that comes later may just
-    /// lack the seals.
+    /// Whether the node was started before the first seal was overdue. A node that was started later
+    /// may simply not have fetched the seals yet.
     pub(super) fn has_waited_for_first_seal(&self, status: &Status) -> bool {
         status.time.since(self.first_seal_deadline(status)) <= status.uptime_ms
     }
@@ -96,7 +96,7 @@ impl Calendar {
         self.start_of(status.seal.round, SEAL_OVERDUE_ROUNDS)
     }
 
-    /// The start of the round that comes so many `rounds_later`.
+    /// The start of the round that comes `rounds_later` rounds after `round`.
     fn start_of(&self, round: Round, rounds_later: u64) -> Timestamp {
         self.clock.start_of(Round(round.0.saturating_add(rounds_later)), Slot(0))
     }

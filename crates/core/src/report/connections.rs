@@ -173,7 +173,8 @@ impl PortFacts {
         Some(Reason::new("port_lost", text))
     }
 
-    /// Two members get no warning: when one of them is gone, there is nobody left to reach.
+    /// Describes the risk if at most one member has an open port. A network of two gets no warning:
+    /// when one member is gone, there is nobody left to reach.
     fn describe_few_open_ports(&self) -> Option<String> {
         if self.states.len() < 3 || !self.are_tested {
             return None;

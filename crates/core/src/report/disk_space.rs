@@ -9,7 +9,7 @@ pub(crate) fn check(space: &SpaceFacts, is_public: bool) -> Vec<Reason> {
     let mut reasons = Vec::new();
 
     if space.is_in_reserve {
-        let output = match space.refused_here.as_ref().map(describe) {
+        let consequence = match space.refused_here.as_ref().map(describe) {
             None => "will refuse new records".to_owned(),
             Some(records) if space.is_own_refusal_binding => format!("refuses {records}"),
             Some(records) => format!(
@@ -19,7 +19,7 @@ pub(crate) fn check(space: &SpaceFacts, is_public: bool) -> Vec<Reason> {
         };
         let way_out = if is_public { "" } else { ", so `hypernode members drop` works" };
         let text = format!(
-            "the disk is down to its reserve, so this node {output}; make room, or move the \
+            "the disk is down to its reserve, so this node {consequence}; make room, or move the \
              database to a larger disk. Ballots and seals go on{way_out}"
         );
         reasons.push(Reason::new("disk_reserve", text).with_health(health));

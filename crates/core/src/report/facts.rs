@@ -56,7 +56,7 @@ pub struct BoardFacts {
     pub problems: Vec<Reason>,
 }
 
-/// Which open ports the members depend on. Among strangers, only the first three are set.
+/// Which open ports the members depend on. Among strangers, only the first three fields are set.
 #[derive(Default)]
 pub(crate) struct PortFacts {
     pub is_cut_off: bool,

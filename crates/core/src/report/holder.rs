@@ -300,8 +300,10 @@ impl HolderInputs<'_> {
 
     /// Whether more than two rounds of blocks are missing, so that our sealed state is history.
     fn is_catching_up(&self) -> bool {
-        let near = self.status.tip.point.height.0 + 2 * u64::from(self.network.clock.slots);
-        self.status.sync.behind && self.status.sync.target.is_some_and(|target| target > near)
+        let two_rounds_ahead =
+            self.status.tip.point.height.0 + 2 * u64::from(self.network.clock.slots);
+        self.status.sync.behind
+            && self.status.sync.target.is_some_and(|target| target > two_rounds_ahead)
     }
 }
 

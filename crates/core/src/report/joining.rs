@@ -8,7 +8,7 @@ use crate::types::clock::Timestamp;
 use crate::types::message::join::JoinStage;
 
 const ASK_AGAIN: &str = "ask a member for a new invitation, and run `hypernode join` with it";
-/// The hint for observers, while the admission's reason says all that it would guess at.
+/// The short hint for an observer, used while another reason says how far its admission has come.
 pub(crate) const NO_MEMBER: &str = "this node is no member, and signs nothing";
 
 /// Whether the node wants to join, and is not admitted yet.

@@ -32,11 +32,12 @@ pub(super) fn reduce_to_cause(facts: &Facts, reasons: &mut Vec<Reason>) {
         return;
     }
 
-    let health = reasons.iter().find(|reason| is_standstill(reason)).map(|reason| reason.health);
-    if health.is_some() || facts.trust.division == Some(Division::Halted) {
+    let standstill_health =
+        reasons.iter().find(|reason| is_standstill(reason)).map(|reason| reason.health);
+    if standstill_health.is_some() || facts.trust.division == Some(Division::Halted) {
         reasons.retain(|reason| !SYMPTOMS_OF_STANDSTILL.contains(&reason.code.as_str()));
     }
-    let Some(health) = health else { return };
+    let Some(health) = standstill_health else { return };
 
     // Voters that follow another restart are not away, so the division is the cause.
     if facts.trust.division.is_some()
@@ -307,13 +308,13 @@ fn check_first_seal(facts: &Facts) -> Option<Reason> {
 
     // Before the first seal the age counts from the beginning of the network, whenever its nodes
     // were started.
-    let watched = status.uptime_ms / status.round_ms.max(1);
+    let rounds_running = status.uptime_ms / status.round_ms.max(1);
     let text = "no round is sealed yet: the network begins, or this node has not heard of its seals; wait for a round";
-    (watched < SEAL_OVERDUE_ROUNDS).then(|| Reason::new("first_seal", text))
+    (rounds_running < SEAL_OVERDUE_ROUNDS).then(|| Reason::new("first_seal", text))
 }
 
 /// What to do if this node's own vote is missing, and no other reason explains that. On a coin's
-/// network one always does.
+/// network another reason always explains it.
 fn advise_on_own_vote(open: &OpenSeal, status: &Status) -> Option<&'static str> {
     let is_unexplained = status.ledger.is_none() && status.sign_state.proven;
     (is_unexplained && open.missing.contains(&status.address)).then_some(
@@ -378,7 +379,8 @@ pub(crate) fn too_few_voters(facts: &Facts) -> Reason {
     votes_missing(facts, &format!("{text}. {action}"))
 }
 
-/// While the fault may be ours, `text` would advise giving up on voters that are running.
+/// The reason `votes_missing`. While the fault may be ours, a neutral text replaces `text`, which
+/// would advise giving up on voters that are running.
 fn votes_missing(facts: &Facts, text: &str) -> Reason {
     let is_cut_off = facts.board.line == LineState::Down || facts.ports.may_hide_voters();
     Reason::new("votes_missing", if is_cut_off { connections::TOO_FEW_REACHED } else { text })

@@ -118,11 +118,11 @@ impl Watchers {
         watchers.retain(|key| own.contact.is_some() && presence.away(key).is_none());
 
         let connected = peers.masternodes().filter_map(|peer| peer.key);
-        let mut new: Vec<PublicKey> = connected
+        let mut candidates: Vec<PublicKey> = connected
             .filter(|key| self.can_alert_our_owner(key, presence, now) && !watchers.contains(key))
             .collect();
-        new.sort_by_key(|key| rank(&self.own_key, key));
-        watchers.extend(new);
+        candidates.sort_by_key(|key| rank(&self.own_key, key));
+        watchers.extend(candidates);
 
         // Watchers that cannot reach our owner any more are replaced by others that can. Relayed ones
         // come after the others, since they know nothing about us while the relay is down.
@@ -188,7 +188,7 @@ impl Watchers {
         }
     }
 
-    /// Friends dial each other anyway.
+    /// Dials a member as a peer, on a coin's network only: friends dial each other anyway.
     fn dial(&mut self, member: PublicKey, now: Monotonic) {
         if self.readers.is_some() {
             self.to_dial.insert(member, now.plus(DIAL_MS_MAX));
@@ -212,7 +212,8 @@ impl Watchers {
         let own = &self.watched[&self.own_key];
         let tested_at = own.request.tested_at;
         let awaits_test = tested_at > own.notified_at(Occasion::Test)
-            && (tested_at..tested_at.plus(TEST_VISIT_MS)).contains(&now.wall);
+            && tested_at <= now.wall
+            && now.wall < tested_at.plus(TEST_VISIT_MS);
 
         let mut to_visit: Vec<PublicKey> = readers.to_visit(now.mono).copied().collect();
         if awaits_test {
@@ -231,8 +232,8 @@ impl Watchers {
         self.readers.iter().flat_map(|readers| readers.keys())
     }
 
-    /// Those of our watchers that are readers, in their order. A former member chooses none, so if it
-    /// has lost its database, it takes those that it would have chosen first.
+    /// Our watchers that are readers, in their order. A former member that has lost its database has
+    /// no watchers and chooses none, so it takes the readers that it would have chosen first.
     pub(crate) fn own_readers(&self) -> Vec<PublicKey> {
         let mut readers = self.own_request().watchers.clone();
         readers.retain(|key| self.is_reader(key));
@@ -302,14 +303,13 @@ impl Watchers {
         let request = if is_watcher { own.request.clone() } else { WatcherAssignment::default() };
         send(ctx, peer.id, WatchMessage::Entrust(request));
 
-        // An inherited watcher keeps the wishes that it has, and learns no new second contact.
+        // An inherited watcher keeps the settings that it has, and learns no new second contact.
         let is_coin = self.readers.is_some();
-        if is_watcher && (!is_coin || self.is_reader(&member)) {
-            for message in self
-                .alert_settings
-                .iter()
-                .flat_map(|alert_settings| alert_settings.to_messages(is_coin))
-            {
+        if is_watcher
+            && (!is_coin || self.is_reader(&member))
+            && let Some(alert_settings) = &self.alert_settings
+        {
+            for message in alert_settings.to_messages(is_coin) {
                 ctx.out.send(peer.id, message);
             }
         }

@@ -24,7 +24,8 @@ impl Exposure {
         Exposure(keys.take_while(|key| key.starts_with(KEY_PREFIX)).collect())
     }
 
-    /// A mail address is left out: it is no secret, and lets nobody read the owner's messages.
+    /// Remembers that a stranger knows this contact. A mail address is left out: it is no secret,
+    /// and lets nobody read the owner's messages.
     pub(super) fn add(&mut self, db: &mut Overlay, contact: &Contact) {
         if contact.web_host().is_none() {
             return;

@@ -234,9 +234,9 @@ impl Watchers {
             || statements.iter().any(|(_, known)| known == told)
     }
 
-    /// Whether a statement changes what we know about us, or about a member that we watch. Only a
-    /// watcher's counts, or any member could keep the owner from being told. But a member may end an
-    /// alarm about itself.
+    /// Whether a statement changes what we know about ourselves, or about a member that we watch.
+    /// Only a watcher's statement counts, or any member could keep the owner from being told. But a
+    /// member may end an alarm about itself.
     fn is_news(&self, told: &Told) -> bool {
         let Some(watched) = self.watched.get(&told.member) else { return false };
         let ends_own_alarm =

@@ -21,7 +21,8 @@ pub struct LedgerFacts {
 }
 
 impl HolderInputs<'_> {
-    /// `None` also while the newest report is about an owner that was given earlier.
+    /// The ledger's facts. `None` if we have no report of the ledger, if it is stale, or while the
+    /// newest report is about an owner that was given earlier.
     pub(super) fn ledger_facts(&self) -> Option<LedgerFacts> {
         let report = &self.view.as_ref()?.report;
         let given = self.intended.owner.as_deref();

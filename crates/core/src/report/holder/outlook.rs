@@ -106,18 +106,19 @@ impl HolderInputs<'_> {
             (all_tickets * clock.round_ms()).checked_div(own_tickets * u64::from(clock.slots));
 
         let next = if self.is_catching_up() || self.is_chain_full { None } else { duties.next };
-        let mut message = match (next, every_ms) {
-            (Some(next), _) => {
-                let wait_ms = next.starts_at.since(status.time).max(1_000);
-                format!("Its next turn is in {}.", words(wait_ms))
-            }
-            _ if self.is_catching_up() => "Its turns are known once it has caught up.".to_owned(),
-            _ if self.is_chain_full => "Nobody has a turn until seals go on.".to_owned(),
-            _ if state.is_penalised(address, round) => {
-                "It gets no turns for now, because its key has signed twice.".to_owned()
-            }
-            (None, Some(_)) => "It has no more turns in this round or the next.".to_owned(),
-            (None, None) => "Only active members get turns.".to_owned(),
+        let mut message = if let Some(next) = next {
+            let wait_ms = next.starts_at.since(status.time).max(1_000);
+            format!("Its next turn is in {}.", words(wait_ms))
+        } else if self.is_catching_up() {
+            "Its turns are known once it has caught up.".to_owned()
+        } else if self.is_chain_full {
+            "Nobody has a turn until seals go on.".to_owned()
+        } else if state.is_penalised(address, round) {
+            "It gets no turns for now, because its key has signed twice.".to_owned()
+        } else if every_ms.is_some() {
+            "It has no more turns in this round or the next.".to_owned()
+        } else {
+            "Only active members get turns.".to_owned()
         };
         if let Some(every_ms) = every_ms {
             message += &format!(" On average it has one every {}.", words(every_ms));

@@ -1,5 +1,5 @@
-//! Puts into words whose word the node takes for the registry, and why the list of members may be
-//! stuck or disputed.
+//! The sentences that tell a holder whom the node believes about the registry, and why the list of
+//! members may be stuck or disputed.
 
 use crate::contract::registry_status::{ReaderState, RegistrySource, RegistryStatus, StuckCause};
 
@@ -27,9 +27,9 @@ impl RegistryStatus {
             ),
         };
         if self.restart_keys > 0 {
-            let all = self.restart_keys;
-            let needed = all / 2 + 1;
-            text += &format!(" {needed} of {all} restart keys can name new voters.");
+            let all_keys = self.restart_keys;
+            let needed_keys = all_keys / 2 + 1;
+            text += &format!(" {needed_keys} of {all_keys} restart keys can name new voters.");
         }
         text
     }

@@ -163,8 +163,8 @@ impl HolderInputs<'_> {
         let answer =
             RegistrationStatus { source: AnswerSource::Seal, height: Some(sealed.since), ..answer };
 
-        match self.facts().and_then(|facts| facts.entry).filter(|entry| entry.since > sealed.since)
-        {
+        let ledger_entry = self.facts().and_then(|facts| facts.entry);
+        match ledger_entry.filter(|entry| entry.since > sealed.since) {
             Some(Registered { since, weight, .. }) => answer.with_next(
                 format!("The registration in block {since}, with weight {weight}, replaces it."),
                 self.expected_seal(),
@@ -547,7 +547,8 @@ impl HolderInputs<'_> {
         Some(at.max(next_seal))
     }
 
-    /// The state before the first seal has round 0 as well, but that round is still open.
+    /// The round that the next seal covers. Before the first seal the state already has round 0,
+    /// although that round is still open.
     fn next_round_to_seal(&self) -> Round {
         if self.status.seal.index == SealIndex::GENESIS {
             Round(0)

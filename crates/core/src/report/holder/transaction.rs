@@ -17,7 +17,7 @@ use crate::types::pow::{COIN, PowAddress, RegistryRequest, RegistryRequestKind, 
 /// What a registration has in place of an IP and a port.
 const NO_ENDPOINT: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 0);
 
-/// What a registration meets when the registry has no room.
+/// What a holder is told about a registration when the registry has no room.
 pub const NETWORK_IS_FULL: &str = "The network is full: it has room for 4,096 members. A \
     registration beyond that earns nothing until a member leaves, and earlier ones get their places first.";
 

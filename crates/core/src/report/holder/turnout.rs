@@ -1,7 +1,7 @@
 //! Counts the voters that run, for the margin of the quorum.
 //!
 //! That takes several passes over the members, and a card's light asks for the node's health all
-//! day. So the count is kept for as long as the seal and the few exceptions to it stay the same.
+//! day. So the count is cached until the seal changes, or what this node knows beyond the seal.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -26,7 +26,7 @@ pub(crate) struct CachedCounts {
     pub large_payees: Memo<SealRef, Vec<LargePayee>>,
 }
 
-/// A seal, and all that this node knows better than it.
+/// The key of the cached count: a seal, and the members about which this node knows more than it.
 #[derive(PartialEq)]
 struct Exceptions {
     seal: SealRef,
@@ -40,7 +40,7 @@ struct Exceptions {
 pub(super) struct Turnout {
     pub weight: u64,
     pub heard: RunningVoters,
-    /// Those that were not heard, and are not known to be down.
+    /// The voters that were not heard, and are not known to be down.
     pub unheard: Vec<Voter>,
     pub missing_weight: Option<u64>,
 }
@@ -72,7 +72,8 @@ impl HolderInputs<'_> {
         self.counts.turnout.get(exceptions, || self.count_turnout(&self.heard_lately(&voided)))
     }
 
-    /// Those that were heard lately, and those that are back although no seal shows that yet.
+    /// Sums up the voters that were heard lately, and the voters that are back although no seal
+    /// shows that yet.
     pub(super) fn running_voters(&self, turnout: &Turnout) -> RunningVoters {
         let back = turnout.unheard.iter().filter(|voter| (self.is_back)(&voter.public_key));
         back.fold(turnout.heard, |sums, voter| self.add_running(sums, voter))
@@ -136,7 +137,7 @@ impl HolderInputs<'_> {
     }
 
     /// The members that have shown lately that they run. In a large network we are connected with
-    /// few of them, but the chain has the heartbeats of all. One may slip into the next round.
+    /// few of them, but the chain has the heartbeats of all. A heartbeat may slip into the next round.
     fn heard_lately(&self, voided_that_run: &[PublicKey]) -> BTreeSet<PublicKey> {
         let HolderInputs { state, presence, .. } = self;
         // Between beats, nobody has to send a heartbeat.

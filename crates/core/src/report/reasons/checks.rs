@@ -134,8 +134,8 @@ pub(super) fn unconnected_jump_hint(Facts { status, .. }: &Facts) -> Option<Stri
 pub(super) fn disk_space_hint(Facts { status, .. }: &Facts) -> Option<String> {
     let kept = status.kept.as_ref()?;
     let disk = status.disk?;
-    let left = disk.full_at?.since(status.time);
-    if left > DISK_FULL_WARNING_LEAD_MS {
+    let left_ms = disk.full_at?.since(status.time);
+    if left_ms > DISK_FULL_WARNING_LEAD_MS {
         return None;
     }
 
@@ -150,7 +150,10 @@ pub(super) fn disk_space_hint(Facts { status, .. }: &Facts) -> Option<String> {
         Some(_) | None => "set a shorter `keep`, which frees only blocks without records",
     };
     let rate = disk.growth_bytes_per_day?.div_ceil(1 << 20);
-    Some(format!("at {rate} MiB a day, {what} is full in {}; {remedy}, or {setting}", words(left)))
+    Some(format!(
+        "at {rate} MiB a day, {what} is full in {}; {remedy}, or {setting}",
+        words(left_ms)
+    ))
 }
 
 pub(super) fn fetching_records_hint(Facts { status, .. }: &Facts) -> Option<String> {

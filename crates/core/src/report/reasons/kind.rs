@@ -169,7 +169,7 @@ impl ReasonKind {
     }
 }
 
-/// The words in which the rows are written.
+/// The builder methods with which the rows of the table are written.
 impl ReasonKind {
     pub(super) const fn when(mut self, meaning: &'static str) -> ReasonKind {
         self.meaning = meaning;
@@ -238,7 +238,8 @@ impl ReasonKind {
         self
     }
 
-    /// For what a neighbour's power cut can cause. Shares are counted by rounds, so a shorter trouble
+    /// On a coin's network, delays the alert until the reason has lasted this many rounds. That suits
+    /// what a neighbour's power cut can cause: shares are counted by rounds, so a shorter trouble
     /// costs nothing.
     pub(super) const fn after_rounds(mut self, rounds: u64) -> ReasonKind {
         self.patience_rounds = rounds;
@@ -280,7 +281,7 @@ impl ReasonKind {
         self
     }
 
-    /// For a reason that never ends by itself, so that there is no point in waiting.
+    /// Sends the alert without delay, for a reason that never ends by itself.
     pub(super) const fn alerts_at_once(mut self) -> ReasonKind {
         self.is_urgent = true;
         self.local().alerts()

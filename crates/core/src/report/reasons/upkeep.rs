@@ -168,7 +168,8 @@ pub(super) const ROWS: &[ReasonKind] = &[
         .local(),
 ];
 
-/// A holder can do nothing about a stranger's offence.
+/// Reports a key that has signed two conflicting things. On a coin's network only our own key is
+/// reported, since a holder can do nothing about a stranger's offence.
 fn evidence_hint(Facts { status, .. }: &Facts) -> Option<String> {
     let offence = status
         .evidence
@@ -194,7 +195,8 @@ fn ban_hint(Facts { status, .. }: &Facts) -> Option<String> {
     (status.ledger.is_none() && status.peers.banned > 0).then(|| text.to_owned())
 }
 
-/// If a server has set our clock, the others are wrong. A large offset is the reason `clock`.
+/// Reports a clock that no server has set, and that differs from the peers' clocks. If a server has
+/// set ours, the others are wrong. A large offset is reported by the reason `clock` instead.
 fn clock_hint(Facts { status, .. }: &Facts) -> Option<String> {
     let clock = &status.clock;
     let offset_ms = clock.peers_offset_ms?.unsigned_abs();
@@ -229,7 +231,8 @@ fn refused_signature_hint(Facts { status, .. }: &Facts) -> Option<String> {
     (status.refused_signature > 0).then(|| text.to_owned())
 }
 
-/// Among strangers only the readers get this, unless it explains why a board is alone.
+/// Names the members that we refuse because their release is too old. Among strangers only the
+/// readers get this hint, unless it explains why a board is alone.
 fn outdated_members_hint(facts: &Facts) -> Option<String> {
     let Facts { status, outdated_members, trust, .. } = facts;
     let is_concerned = status.ledger.is_none() || trust.is_reader || status.peers.masternodes == 0;
