@@ -25,9 +25,9 @@ pub struct EventContext<'a> {
 impl EventContext<'_> {
     /// Runs `work` as if the clocks showed `now`.
     pub(crate) fn at_time<T>(&mut self, now: Now, work: impl FnOnce(&mut Self) -> T) -> T {
-        let own = std::mem::replace(&mut self.now, now);
+        let actual_now = std::mem::replace(&mut self.now, now);
         let result = work(self);
-        self.now = own;
+        self.now = actual_now;
         result
     }
 }

@@ -1,5 +1,5 @@
-//! Bounds that depend on how much memory the machine has. No rule depends on them: nodes with
-//! different ones agree.
+//! Limits that depend on how much memory the machine has. No rule of the protocol depends on them,
+//! so nodes with different limits still agree on the chain.
 
 use serde::{Deserialize, Serialize};
 

@@ -225,8 +225,8 @@ pub(crate) fn header_at(db: &dyn DbView, height: Height) -> Option<StoredHeader>
     tables::header(db, &Point { height, hash: tables::main_hash(db, height)? })
 }
 
-/// A seal and the registry after it. Below the floor, only of seals that a block with records
-/// names.
+/// A seal and the registry after it. Below the floor, they are kept only for the seals that a block
+/// with records names.
 pub(crate) fn seal_and_registry(
     db: &dyn DbView,
     network: &Network,
@@ -287,15 +287,15 @@ pub fn is_round_below(db: &dyn DbView, round: Round) -> bool {
     header_at(db, floor.height).is_some_and(|stored| round <= stored.header.header.round)
 }
 
-/// Whether readings of the figures may be missing around a round. A node that has jumped never gets
-/// those that it skipped.
+/// Whether the daily readings of the members' figures may be missing around a round. A node that has
+/// jumped never gets the readings that it skipped.
 pub fn may_lack_readings(db: &dyn DbView, round: Round) -> bool {
     let floor = Floor::of(db);
     is_round_below(db, round) || (floor.is_weight_borrowed && floor.height == Height(0))
 }
 
-/// Whether two rounds are further apart than two daily readings can be. Then a jump has left out
-/// some.
+/// Whether two rounds are further apart than two consecutive daily readings can be. If so, a jump has
+/// left out the readings between them.
 pub fn are_days_apart(network: &Network, earlier: Round, later: Round) -> bool {
     later.0.saturating_sub(earlier.0).saturating_mul(network.clock.round_ms()) > 2 * DAY_MS
 }

@@ -1,4 +1,4 @@
-//! What the database has of a snapshot.
+//! The rows in which the database describes a program's snapshot.
 
 use serde::{Deserialize, Serialize};
 

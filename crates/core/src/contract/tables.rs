@@ -213,8 +213,8 @@ impl RowKind {
 
 /// Read access to the last persisted state.
 ///
-/// A reader that cannot read (an I/O error) answers nothing and remembers that it failed: the shell
-/// looks after each event, and treats it like a failed `Persist`.
+/// A view that cannot read (an I/O error) answers nothing and remembers that it failed. The shell
+/// checks for that after each event, and treats it like a failed `Persist`.
 pub trait DbView {
     /// The value of a key.
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>>;
@@ -434,7 +434,8 @@ pub(crate) fn checkpoint(db: &dyn DbView, index: SealIndex) -> Option<Checkpoint
 
 /// The checkpoint of the first seal from an index on. Pruning leaves gaps.
 pub(crate) fn first_checkpoint_from(db: &dyn DbView, index: SealIndex) -> Option<Checkpoint> {
-    codec::decode_start(&db.next(Table::Seals, &index_key(index))?.1).ok()
+    let (_, value) = db.next(Table::Seals, &index_key(index))?;
+    codec::decode_start(&value).ok()
 }
 
 /// The registry as a seal had it, and the index of the seal that brought it. `None` while it was
@@ -580,9 +581,9 @@ impl DbView for Overlay<'_> {
 
     fn last(&self, table: Table) -> Option<(Vec<u8>, Vec<u8>)> {
         let mut from = self.reader.last(table).map(|(key, _)| key).unwrap_or_default();
-        // With nothing written the answer is the reader's. Otherwise we begin at its last entry,
-        // or, when this event has deleted that one, at the start of the table: there is no way to
-        // ask for the entry before it.
+        // With nothing written, the database has the answer. Otherwise we begin at its last entry.
+        // If this event has deleted that entry, we begin at the start of the table, since there is
+        // no way to ask for the entry before it.
         if self.batch.0.is_empty() {
             return self.reader.last(table);
         }
@@ -609,14 +610,15 @@ pub(crate) fn round_seals(
 ) -> impl Iterator<Item = StoredSeal> {
     std::iter::from_fn(move || {
         loop {
-            let stored: StoredSeal = parse(&db.next(Table::Seals, &index_key(from))?.1)?;
+            let (_, value) = db.next(Table::Seals, &index_key(from))?;
+            let stored: StoredSeal = parse(&value)?;
             let found = stored.checkpoint();
             if !found.is_quick() {
                 from = found.index.max(from).checked_add(1)?;
                 return Some(stored);
             }
-            from =
-                end_of_quick_seals(db, found, SealIndex::checked_add).max(from).checked_add(1)?;
+            let last_quick = end_of_quick_seals(db, found, SealIndex::checked_add);
+            from = last_quick.max(from).checked_add(1)?;
         }
     })
 }

@@ -68,7 +68,8 @@ impl RecordIndex {
         selection
     }
 
-    /// If records of a filter from a height on may be evicted, the height from which none is.
+    /// If records that match a filter may have been evicted at or above `from`, returns the height
+    /// from which on no record is evicted.
     pub fn evicted_below(&self, db: &dyn DbView, filter: &Filter, from: Height) -> Option<Height> {
         let below = pruned::records_evicted_below(db)?;
         if filter.topic.as_deref().is_some_and(is_program_topic) {
@@ -130,7 +131,7 @@ impl RecordIndex {
         }
 
         let end = sealed.checkpoint.height;
-        let newest = self.last_block_with_records;
+        let last_with_records_before = self.last_block_with_records;
         let records = sealed.state.writers.iter().map(|writer| writer.last).sum();
         if self.indexed_height > end {
             self.truncate(db, end);
@@ -142,16 +143,16 @@ impl RecordIndex {
         }
         self.record_count = (self.indexed_height == end).then_some(records);
 
-        let is_far = self.indexed_height < self.persisted_height
+        let is_far_from_saved = self.indexed_height < self.persisted_height
             || self.indexed_height.0 >= self.persisted_height.0 + SAVE_PROGRESS_EVERY_BLOCKS;
-        if self.last_block_with_records != newest || is_far {
+        if self.last_block_with_records != last_with_records_before || is_far_from_saved {
             self.persisted_height = self.indexed_height;
             db.put(Table::OwnRecords, RowKind::Indexed.key(&[]), &self.persisted_height);
         }
     }
 
     fn index_next_blocks(&mut self, db: &mut Overlay, network: &Network, end: Height) {
-        let mut read = 0;
+        let mut messages_read = 0;
         for _ in 0..BLOCKS_PER_STEP_MAX {
             let next = pruned::block_from(db, self.indexed_height.next());
             let Some(point) = next.filter(|block| block.height <= end) else {
@@ -172,8 +173,8 @@ impl RecordIndex {
             }
 
             self.indexed_height = height;
-            read += messages.len();
-            if read >= MESSAGES_PER_STEP_MAX {
+            messages_read += messages.len();
+            if messages_read >= MESSAGES_PER_STEP_MAX {
                 return;
             }
         }

@@ -24,9 +24,11 @@
 //! chain but unknown to the database are *recovered*, and a request with an unknown key is first
 //! compared with their marks.
 //!
-//! Why not a file of idempotency keys: it would be lost with the card, and cost a second flush. We
-//! take no writes while our chain ends more than two rounds ago, not counting idle ones, since we
-//! may not know our numbers.
+//! A separate file of idempotency keys would not do: it would be lost with the card, and cost a
+//! second flush.
+//!
+//! We take no writes while our chain ends more than two rounds ago, not counting idle rounds, since
+//! we may not know which numbers we have used.
 //!
 //! **Age goes by sealed time**: the start of the newest seal's round, or the node's clock if that
 //! is earlier. So a clock that is ahead deletes no idempotency key, vote, invitation, request to
@@ -252,7 +254,7 @@ impl OwnRecords {
         rules: RuleSet,
     ) -> Result<Vec<u64>, WriteRefusal> {
         let mut numbers = Vec::new();
-        let mut new = Vec::new();
+        let mut new_records = Vec::new();
         let mut next = self.next_number(last_in_chain);
         let mut waiting_bytes = self.unsealed_bytes;
 
@@ -279,11 +281,11 @@ impl OwnRecords {
             }
 
             numbers.push(next);
-            new.push((record, request.key));
+            new_records.push((record, request.key));
             next += 1;
         }
 
-        for (Record { number, topic, content }, key) in new {
+        for (Record { number, topic, content }, key) in new_records {
             let digest = digest(&topic, &content);
             let at = ctx.now.wall;
             let text = Some((topic, content));
@@ -367,8 +369,8 @@ impl OwnRecords {
     /// displaced a different record with the same number.
     pub fn joined(&mut self, ctx: &mut EventContext, record: &Record, height: Height) {
         ctx.db.put(Table::OwnRecords, key_of(record.number), &height);
-        let Some(ordered) = self.records.get(&record.number) else { return };
-        let is_displaced = ordered.digest != digest(&record.topic, &record.content);
+        let Some(requested) = self.records.get(&record.number) else { return };
+        let is_displaced = requested.digest != digest(&record.topic, &record.content);
         self.set_displaced(ctx, record.number, is_displaced);
     }
 
@@ -379,11 +381,11 @@ impl OwnRecords {
         number: u64,
         is_displaced: bool,
     ) {
-        if let Some(ordered) = self.records.get(&number)
-            && ordered.is_displaced != is_displaced
+        if let Some(requested) = self.records.get(&number)
+            && requested.is_displaced != is_displaced
         {
-            let ordered = RequestedRecord { is_displaced, ..ordered.clone() };
-            self.put(ctx, number, ordered);
+            let updated = RequestedRecord { is_displaced, ..requested.clone() };
+            self.put(ctx, number, updated);
         }
     }
 

@@ -32,7 +32,8 @@ impl Leaving {
         }
     }
 
-    /// A hint with the code that a node gets if it is dropped against its will. Programs know that.
+    /// The hint for a node that leaves by its owner's wish. It has the same code as for a node that
+    /// is dropped against its will, because programs already know that code.
     pub(super) fn hint(self) -> Option<Reason> {
         let (code, text) = match self {
             Leaving::Asked => return None,
@@ -63,7 +64,7 @@ pub(super) fn describe_loss(facts: &Facts) -> Option<Reason> {
         return None;
     }
 
-    let (what, recovery_state) = match status.ledger {
+    let (what, advice) = match status.ledger {
         Some(_) => (
             "this node has lost its registration",
             "`hypernode registry explain` shows what the ledger says, and `hypernode members` whether it was voided",
@@ -85,7 +86,7 @@ pub(super) fn describe_loss(facts: &Facts) -> Option<Reason> {
         Standing::Former => (
             "dropped",
             format!(
-                "{what}: it is no member any more, signs nothing, and may be switched off; {recovery_state}"
+                "{what}: it is no member any more, signs nothing, and may be switched off; {advice}"
             ),
         ),
     };

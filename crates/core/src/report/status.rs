@@ -15,8 +15,9 @@ impl Status {
     /// the first slot, while it is on its way.
     pub(super) fn is_fetching(&self) -> bool {
         let sync = &self.sync;
-        let next = self.tip.point.height.0 + 1;
-        sync.behind && (sync.target.is_some_and(|to| to > next) || sync.still_ms >= self.slot_ms)
+        let next_height = self.tip.point.height.0 + 1;
+        let lacks_several = sync.target.is_some_and(|target| target > next_height);
+        sync.behind && (lacks_several || sync.still_ms >= self.slot_ms)
     }
 
     /// Picks the advice that fits the network. On a public one, the other operators are strangers

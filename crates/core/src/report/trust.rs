@@ -1,5 +1,6 @@
 //! Says when the nodes of a public network are divided or do not trust the same keys, and what that
-//! network lacks. The keepers get one advice for all divisions, and their command does the rest.
+//! network lacks. The advice is the same for all divisions: the network's keepers can end them with
+//! `hypernode network restart`.
 
 use super::ages::{SEAL_OVERDUE_ROUNDS, seal_age};
 use super::facts::{Division, Facts};

@@ -109,9 +109,9 @@ impl PastTurn {
     /// The turn in the form that knows only forged and missed. There, a lost block is a slot that
     /// was missed because the others were on another tip.
     pub fn to_duty(&self) -> Duty {
-        let counts = matches!(self.outcome, TurnOutcome::Forged | TurnOutcome::Pending);
+        let counts_as_forged = matches!(self.outcome, TurnOutcome::Forged | TurnOutcome::Pending);
         let lost = (self.outcome == TurnOutcome::Lost).then_some(MissReason::TipsDiffer);
-        let forged = if counts { self.hash } else { None };
+        let forged = if counts_as_forged { self.hash } else { None };
         let missed = self.why.or(lost);
         Duty { round: self.round, slot: self.slot, forged, missed }
     }
