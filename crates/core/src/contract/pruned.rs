@@ -287,15 +287,15 @@ pub fn is_round_below(db: &dyn DbView, round: Round) -> bool {
     header_at(db, floor.height).is_some_and(|stored| round <= stored.header.header.round)
 }
 
-/// Whether the daily readings of the members' figures may be missing around a round. A node that has
-/// jumped never gets the readings that it skipped.
+/// Whether the daily readings of the members' figures may be missing around a round. A node that
+/// has jumped never gets the readings that it skipped.
 pub fn may_lack_readings(db: &dyn DbView, round: Round) -> bool {
     let floor = Floor::of(db);
     is_round_below(db, round) || (floor.is_weight_borrowed && floor.height == Height(0))
 }
 
-/// Whether two rounds are further apart than two consecutive daily readings can be. If so, a jump has
-/// left out the readings between them.
+/// Whether two rounds are further apart than two consecutive daily readings can be. If so, a jump
+/// has left out the readings between them.
 pub fn are_days_apart(network: &Network, earlier: Round, later: Round) -> bool {
     later.0.saturating_sub(earlier.0).saturating_mul(network.clock.round_ms()) > 2 * DAY_MS
 }

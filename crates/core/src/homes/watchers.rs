@@ -109,7 +109,8 @@ pub struct Watchers {
     /// The members that we watch. There is always an entry under our own key, which holds our
     /// request to our watchers.
     watched: BTreeMap<PublicKey, Watched>,
-    /// The watched members that ask their readers for our statements, and send their own all-clears.
+    /// The watched members that ask their readers for our statements, and send their own
+    /// all-clears.
     self_reliant: BTreeSet<PublicKey>,
     /// Whether a reader has said since our start that it has raised an alarm about us.
     has_heard_of_alarm: bool,

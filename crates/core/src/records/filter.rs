@@ -151,8 +151,8 @@ impl IndexTerm {
     }
 }
 
-/// The terms to look up for a prefix: each record whose topic has the prefix has one of them. `None`
-/// if the index cannot narrow the search.
+/// The terms to look up for a prefix: each record whose topic has the prefix has one of them.
+/// `None` if the index cannot narrow the search.
 fn terms_for_prefix(db: &dyn DbView, prefix: &str) -> Option<Vec<IndexTerm>> {
     if prefix.ends_with('/') {
         return Some(vec![IndexTerm::folder(prefix)]);

@@ -66,8 +66,8 @@ impl Calendar {
         Some(hint("first_seal", text))
     }
 
-    /// Whether the node was started before the first seal was overdue. A node that was started later
-    /// may simply not have fetched the seals yet.
+    /// Whether the node was started before the first seal was overdue. A node that was started
+    /// later may simply not have fetched the seals yet.
     pub(super) fn has_waited_for_first_seal(&self, status: &Status) -> bool {
         status.time.since(self.first_seal_deadline(status)) <= status.uptime_ms
     }

@@ -86,7 +86,8 @@ impl Tester {
         Tester { started_at: now, returned_at: now, ..Tester::default() }
     }
 
-    /// Counts the line as down until something answers, because it was down when the last run ended.
+    /// Counts the line as down until something answers, because it was down when the last run
+    /// ended.
     pub(super) fn resume_outage(&mut self) {
         self.down_since = Some(self.started_at);
     }

@@ -223,8 +223,8 @@ impl Verdicts {
         self.own.iter().filter_map(|verdict| verdict.to).max().unwrap_or_default()
     }
 
-    /// Adds a verdict about ourselves. If the list is full, the oldest verdict of the commonest kind
-    /// is dropped, so that a program that keeps crashing does not push out the power cuts.
+    /// Adds a verdict about ourselves. If the list is full, the oldest verdict of the commonest
+    /// kind is dropped, so that a program that keeps crashing does not push out the power cuts.
     pub(super) fn add(&mut self, verdict: LineVerdict) {
         // If the mark could not be written, the next run finds the same downtime again.
         self.own.retain(|own| (own.kind, own.from) != (verdict.kind, verdict.from));

@@ -435,8 +435,8 @@ impl OutageRecorder {
 
     /// Sorts the log, and shortens it to `LOG_ENTRIES_MAX`.
     ///
-    /// The member with the most entries has its two oldest merged, so a member that keeps coming and
-    /// going pushes out only its own past. The merged entry says "unknown". It cannot simply be
+    /// The member with the most entries has its two oldest merged, so a member that keeps coming
+    /// and going pushes out only its own past. The merged entry says "unknown". It cannot simply be
     /// deleted, because a time without an entry means that all was well.
     fn compact(&mut self) {
         let entries = &mut self.log.entries;

@@ -41,9 +41,9 @@ impl Presence {
         member.seen_at
     }
 
-    /// Resets the times that we noted while our clock may have been wrong. A search with a time from
-    /// a clock that was ahead would never be answered, and an alarm must not name a time from a
-    /// clock that was behind.
+    /// Resets the times that we noted while our clock may have been wrong. A search with a time
+    /// from a clock that was ahead would never be answered, and an alarm must not name a time from
+    /// a clock that was behind.
     fn forget_wrong_times(&mut self, now: Timestamp) {
         self.clock_right_since = now;
         self.roll_call = RollCall::default();

@@ -232,8 +232,8 @@ impl Watchers {
         self.readers.iter().flat_map(|readers| readers.keys())
     }
 
-    /// Our watchers that are readers, in their order. A former member that has lost its database has
-    /// no watchers and chooses none, so it takes the readers that it would have chosen first.
+    /// Our watchers that are readers, in their order. A former member that has lost its database
+    /// has no watchers and chooses none, so it takes the readers that it would have chosen first.
     pub(crate) fn own_readers(&self) -> Vec<PublicKey> {
         let mut readers = self.own_request().watchers.clone();
         readers.retain(|key| self.is_reader(key));

@@ -26,7 +26,7 @@ pub(crate) struct CachedCounts {
     pub large_payees: Memo<SealRef, Vec<LargePayee>>,
 }
 
-/// The key of the cached count: a seal, and the members about which this node knows more than it.
+/// The key of the cached count: a seal, and the members whose state the seal does not show.
 #[derive(PartialEq)]
 struct Exceptions {
     seal: SealRef,
@@ -137,7 +137,8 @@ impl HolderInputs<'_> {
     }
 
     /// The members that have shown lately that they run. In a large network we are connected with
-    /// few of them, but the chain has the heartbeats of all. A heartbeat may slip into the next round.
+    /// few of them, but the chain has the heartbeats of all. A heartbeat may slip into the next
+    /// round.
     fn heard_lately(&self, voided_that_run: &[PublicKey]) -> BTreeSet<PublicKey> {
         let HolderInputs { state, presence, .. } = self;
         // Between beats, nobody has to send a heartbeat.

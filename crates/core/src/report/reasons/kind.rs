@@ -238,9 +238,9 @@ impl ReasonKind {
         self
     }
 
-    /// On a coin's network, delays the alert until the reason has lasted this many rounds. That suits
-    /// what a neighbour's power cut can cause: shares are counted by rounds, so a shorter trouble
-    /// costs nothing.
+    /// On a coin's network, delays the alert until the reason has lasted this many rounds. That
+    /// suits what a neighbour's power cut can cause: shares are counted by rounds, so a shorter
+    /// trouble costs nothing.
     pub(super) const fn after_rounds(mut self, rounds: u64) -> ReasonKind {
         self.patience_rounds = rounds;
         self

@@ -68,8 +68,8 @@ pub(super) const ROWS: &[ReasonKind] = &[
         .for_maintainers(),
 ];
 
-/// Describes a recent deep reorganisation, on a reader only. A holder with a ledger sees it too, but
-/// only the maintainers can do something about it.
+/// Describes a recent deep reorganisation, on a reader only. A holder with a ledger sees it too,
+/// but only the maintainers can do something about it.
 fn reorganisation_hint(Facts { status, trust, reorganisation, .. }: &Facts) -> Option<String> {
     if !trust.is_reader {
         return None;
