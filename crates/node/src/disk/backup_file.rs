@@ -1,8 +1,8 @@
 //! The backup file: what it holds, and how a password protects it (`docs/protocol/backup-file.md`).
 //!
-//! [`Backup`] is the one list of what it holds. The node and the rescue page both fill in each field,
-//! and `restore_file::unpack` takes each one for all ways of restoring. None of them uses `..`, so a
-//! new field does not compile until each has dealt with it.
+//! [`Backup`] lists everything that the file holds. The node and the rescue page both fill in each
+//! field, and `restore_file::unpack` reads each field for all ways of restoring. None of them uses
+//! `..`, so a new field does not compile until all three handle it.
 
 use argon2::Params;
 use chacha20poly1305::{AeadInOut, ChaCha20Poly1305, KeyInit, Nonce};
@@ -143,7 +143,8 @@ fn cipher(password: &str, salt: &Salt) -> ChaCha20Poly1305 {
     ChaCha20Poly1305::new(&key.into())
 }
 
-/// The checksum needs no password, and so tells a damaged file from a wrong password.
+/// Returns `salt ‖ ciphertext ‖ tag ‖ checksum`. The checksum needs no password, and so tells a
+/// damaged file from a wrong password.
 fn encrypt(mut bytes: Vec<u8>, password: &str, salt: Salt) -> Vec<u8> {
     let cipher = cipher(&form_to_store(password), &salt);
     let tag = cipher.encrypt_inout_detached(&Nonce::default(), &[], bytes.as_mut_slice().into());

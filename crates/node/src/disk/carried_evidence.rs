@@ -1,4 +1,4 @@
-//! Evidence of double signing, on its way from a database that the owner gives up into the next one.
+//! Carries evidence of double signing from a database that the owner gives up into the new one.
 //!
 //! Peers never send evidence, so a new database could not fetch it. The record of a halt and
 //! conflicting certificates are about the branch that is given up, and stay in the old database.
@@ -25,9 +25,10 @@ pub(crate) struct CarriedEvidence(Vec<Evidence>);
 
 impl CarriedEvidence {
     pub(crate) fn gather(db: &dyn DbView) -> CarriedEvidence {
-        let conflicts = tables::conflict_key(SealIndex::GENESIS);
+        // In this table the rows of offences sort before those of conflicting certificates.
+        let first_conflict_key = tables::conflict_key(SealIndex::GENESIS);
         let rows = tables::entries(db, Table::Evidence, Vec::new());
-        let offences = rows.take_while(|(key, _)| *key < conflicts);
+        let offences = rows.take_while(|(key, _)| *key < first_conflict_key);
         CarriedEvidence(offences.filter_map(|(_, value)| tables::parse(&value)).collect())
     }
 

@@ -1,5 +1,5 @@
-//! The text of a cold key's file. It also holds all else that a new board needs, because the old
-//! card may be gone.
+//! The text of a cold key's file. Beside the key it holds the network file and addresses of peers,
+//! because a new board needs them and the old board's card may be gone.
 
 use hypernode_core::types::hex;
 use hypernode_core::types::host_port::{HostPort, PEERS_MAX};

@@ -16,15 +16,15 @@ pub fn make(dir: &Path) -> io::Result<()> {
     if dir.is_dir() {
         return Ok(());
     }
-    let above = folder_of(dir);
-    make(above)?;
+    let parent = folder_of(dir);
+    make(parent)?;
     match DirBuilder::new().mode(0o700).create(dir) {
         Ok(()) => file_permissions::give_name(dir),
         // Another process has created it meanwhile.
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists && dir.is_dir() => {}
         Err(error) => return Err(error),
     }
-    sync(above)
+    sync(parent)
 }
 
 /// Flushes a directory's entries. Otherwise a power cut may lose a new file, even a flushed one.

@@ -29,8 +29,8 @@ impl Draft {
         delete_abandoned(folder);
         let mut options = OpenOptions::new();
         options.read(true).write(true).create_new(true).mode(0o600);
-        let mut names = tempfile::Builder::new();
-        let draft = names
+        let mut builder = tempfile::Builder::new();
+        let draft = builder
             .prefix(DRAFT_NAME_PREFIX)
             .rand_bytes(NAME_RANDOM_CHARS)
             .make_in(folder, |draft_path| options.open(draft_path))?;
@@ -104,7 +104,8 @@ fn delete_abandoned(folder: &Path) {
     for entry in entries.flatten().filter(is_draft) {
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let file = rustix::fs::open(entry.path(), flags, Mode::empty());
-        if file.is_ok_and(|file| File::from(file).try_lock().is_ok()) {
+        let is_abandoned = file.is_ok_and(|file| File::from(file).try_lock().is_ok());
+        if is_abandoned {
             // A draft that cannot be deleted only wastes space.
             let _ = fs::remove_file(entry.path());
         }

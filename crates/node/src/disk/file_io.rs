@@ -19,7 +19,8 @@ pub enum DiskState {
 }
 
 impl DiskState {
-    /// Writes one page in this directory. If that is missing or not ours, the disk is not to blame.
+    /// Tries to write one page in `dir`. If the directory is missing or not ours, the disk is not to
+    /// blame, and counts as writable.
     pub fn probe(dir: &Path) -> DiskState {
         let Err(error) = write_test_page(dir) else {
             return DiskState::Writable;
@@ -81,7 +82,7 @@ pub fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     }
 }
 
-/// Reads a small file, if it exists. One whose blocks the card cannot deliver counts as emptied.
+/// Reads a small file, if it exists. If the card cannot deliver its blocks, it counts as empty.
 pub(super) fn read_with_metadata(path: &Path) -> io::Result<Option<(Vec<u8>, Metadata)>> {
     let file = match if_found(File::open(path)) {
         Ok(Some(file)) => file,

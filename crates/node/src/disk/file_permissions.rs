@@ -99,7 +99,7 @@ fn intended_owner(path: &Path) -> Option<(u32, u32)> {
     (folder.uid() != 0).then(|| (folder.uid(), folder.gid()))
 }
 
-/// Gives the owner of a file or directory these permission bits back, if it lacks them and we may.
+/// Adds permission bits that the owner lacks, if we may: `bits` for a file, 0700 for a directory.
 pub fn restore_owner_bits(path: &Path, bits: u32) {
     let Ok(found) = fs::symlink_metadata(path) else { return };
     let bits = if found.is_dir() { 0o700 } else { bits };

@@ -1,7 +1,8 @@
 //! A second copy of the node's key, with a checksum.
 //!
-//! A key file with a flipped bit still reads as a key, so only a copy can tell. It lies beside the
-//! sign state, because the package's node may write there, and no other service may look there.
+//! A key file with a flipped bit still reads as a key, so only a copy can reveal the damage. The
+//! copy lies beside the sign state, because the packaged node may write to that directory, and no
+//! other service may read it.
 //!
 //! The copy must not undo what an owner has done. A key that was deleted or replaced may run on
 //! another board by now. So the file counts as damaged only if it is still the same file, and holds
@@ -54,7 +55,7 @@ impl KeyFiles {
         KeyFiles::new(&settings.key, &settings.sign_dir)
     }
 
-    /// The key in the key file, whoever has access to that.
+    /// The key in the key file. Unlike `read_key`, this does not check the file's permissions.
     pub fn read_original(&self) -> Option<SecretKey> {
         parse(read_small(&self.key).ok()?)
     }
@@ -75,8 +76,8 @@ impl KeyFiles {
         Ok(Some((key, state)))
     }
 
-    /// Makes both files hold the key with which a node runs, as far as it may. Returns true if it
-    /// rewrites the key file.
+    /// Updates the copy from `key`, with which the node runs, and repairs the key file if it is
+    /// damaged. Returns true if it has rewritten the key file.
     pub(crate) fn maintain(&self, key: &SecretKey) -> io::Result<bool> {
         let copied = self.read_copy()?.filter(|(copy, _)| copy.public() == key.public());
         let has_copy = copied.is_some();
@@ -116,7 +117,8 @@ impl KeyFiles {
         })
     }
 
-    /// A key that its owner keeps on another disk, such as a stick, is not copied from there.
+    /// Whether the key is on the disk of the sign state. A key that its owner keeps on another
+    /// disk, such as a stick, must not be copied from there.
     pub fn may_be_copied(&self) -> bool {
         device_of(&self.key) == device_of(&self.sign_dir)
     }

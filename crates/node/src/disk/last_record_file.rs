@@ -1,8 +1,10 @@
 //! The file beside the sign state that holds the number of this node's last record.
 //!
-//! A restored database looks like any other, and the sign state knows no records. This number
-//! reveals that some are missing. The file is never flushed, since each write would wait for that.
-//! After a power cut it may be too low, and is corrected from the database.
+//! A database that was restored from a backup may lack this node's newest records. It looks like
+//! any other, and the sign state does not track records, so only this number reveals the loss.
+//!
+//! The file is never flushed, since each write would wait for that. After a power cut the number
+//! may be too low, and is corrected from the database.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -62,7 +64,7 @@ impl LastRecordFile {
                 self.file.insert(file)
             }
         };
-        // With a fixed width, each number overwrites the whole of the one before.
+        // The width is fixed, so that each number overwrites all digits of the previous number.
         file.write_all_at(format!("{:020}\n", self.number).as_bytes(), 0)
     }
 }

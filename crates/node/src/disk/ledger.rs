@@ -39,9 +39,9 @@ const ROWS_PER_READ: usize = 2_048;
 const UNINDEXED_ROWS_MAX: i64 = 200_000;
 /// The most consecutive rows without a height. Each read has to skip them again.
 const HEIGHTLESS_ROWS_MAX: usize = 10_000;
-/// Bytes of an operation or of its data that are still read. Whoever sends a transaction chooses
-/// these texts, so a longer one is no damage. It is too long for any order, and to read many such
-/// would hold up the node for seconds.
+/// The most bytes of an operation or of its data that are read. Whoever sends a transaction chooses
+/// these texts, so a longer text is no damage. But it is too long for any registry request, and
+/// reading many of them would hold up the node for seconds.
 const FREE_TEXT_BYTES_MAX: usize = 2 * DATA_MAX;
 /// The memory that is planned for a ledger. It is enough for Bismuth's million rows
 /// (`docs/performance.md`). A ledger that takes more gives the health reason `ledger_large`.
@@ -84,8 +84,8 @@ impl LedgerFile {
     /// Finds the newest block from the last rows of the file. `None` if none of them was mined.
     pub fn newest_block(&mut self) -> Result<Option<LedgerTip>, LedgerError> {
         self.opener.read(|connection, _| {
-            let rest = format!("ORDER BY rowid DESC LIMIT {BLOCK_ROWS_MAX}");
-            let mut statement = prepare_row_query(connection, &rest)?;
+            let clauses = format!("ORDER BY rowid DESC LIMIT {BLOCK_ROWS_MAX}");
+            let mut statement = prepare_row_query(connection, &clauses)?;
             let mut rows = statement.query([]).map_err(to_fault)?;
             let mut times = BTreeMap::new();
             let mut height = 0;
@@ -192,14 +192,14 @@ fn escape(text: &str) -> String {
 
 fn prepare_row_query<'a>(
     connection: &'a Connection,
-    rest: &str,
+    clauses: &str,
 ) -> Result<Statement<'a>, LedgerError> {
     // `octet_length` does not read the text. Question marks stand in for data that is too long.
     let sql = format!(
         "SELECT {COLUMNS}, \
          iif(octet_length(operation) > {FREE_TEXT_BYTES_MAX}, NULL, operation), \
          iif(octet_length(openfield) > {FREE_TEXT_BYTES_MAX}, printf('%.{FREE_TEXT_BYTES_MAX}c', '?'), openfield) \
-         FROM transactions {rest}"
+         FROM transactions {clauses}"
     );
     connection.prepare(&sql).map_err(to_fault)
 }
@@ -224,14 +224,14 @@ fn read_in_file_order(
     let after = tip.map_or(i64::MIN, |tip| tip.last_row);
     let mut rows = statement.query(params![after]).map_err(to_fault)?;
 
-    let mut gather = BlockBuilder::default();
+    let mut builder = BlockBuilder::default();
     let mut blocks = Vec::new();
-    let mut count = 0;
+    let mut rows_read = 0;
     let mut heightless_rows = 0;
     let mut highest = tip.map(|tip| tip.height);
     loop {
         let Some(row) = rows.next().map_err(to_fault)? else {
-            blocks.extend(gather.finish());
+            blocks.extend(builder.finish());
             break;
         };
         let Some(raw) = ParsedRow::read(row).map_err(to_fault)? else {
@@ -242,9 +242,10 @@ fn read_in_file_order(
 
         // A mirror row has the negative height of its block.
         let height = raw.height.unsigned_abs();
-        let begins_block = gather.height() != Some(height);
+        let begins_block = builder.height() != Some(height);
         if begins_block {
-            if highest == Some(height) && blocks.is_empty() && gather.height().is_none() {
+            let is_first_row = blocks.is_empty() && builder.height().is_none();
+            if is_first_row && highest == Some(height) {
                 // The tip has gained rows since it was read, so it must be read again.
                 let id = tip.expect("it has this height").id;
                 return Ok(LedgerNews::Gone { id }.into());
@@ -257,25 +258,25 @@ fn read_in_file_order(
                 });
             }
             highest = Some(height);
-            blocks.extend(gather.finish());
-            let is_over = count >= ROWS_PER_READ || now() >= until;
-            if is_over && !blocks.is_empty() {
+            blocks.extend(builder.finish());
+            let is_budget_spent = rows_read >= ROWS_PER_READ || now() >= until;
+            if is_budget_spent && !blocks.is_empty() {
                 let is_at_end = false;
                 return Ok(to_read_result(tip, blocks, is_at_end));
             }
         }
 
-        gather.push(raw)?;
-        count += 1;
+        builder.push(raw)?;
+        rows_read += 1;
     }
 
     let is_at_end = true;
     Ok(to_read_result(tip, blocks, is_at_end))
 }
 
-fn to_read_result(tip: Option<PowBlockRef>, blocks: Vec<PowBlock>, end: bool) -> ReadResult {
+fn to_read_result(tip: Option<PowBlockRef>, blocks: Vec<PowBlock>, is_at_end: bool) -> ReadResult {
     // A damaged block counts as the end. Otherwise the caller would reread it in a busy loop.
-    let end = end || blocks.iter().any(|block| block.damage.is_some());
+    let end = is_at_end || blocks.iter().any(|block| block.damage.is_some());
     LedgerNews::Blocks { after: tip.map(|tip| tip.id), blocks, end }.into()
 }
 
@@ -296,7 +297,7 @@ fn block_ending_at(
 ) -> Result<Option<PowBlock>, LedgerError> {
     let mut statement = prepare_row_query(connection, "WHERE rowid <= ?1 ORDER BY rowid DESC")?;
     let mut rows = statement.query(params![last_row]).map_err(to_fault)?;
-    let mut of_block: Vec<ParsedRow> = Vec::new();
+    let mut block_rows: Vec<ParsedRow> = Vec::new();
     let mut heightless_rows = 0;
     while let Some(row) = rows.next().map_err(to_fault)? {
         let Some(raw) = ParsedRow::read(row).map_err(to_fault)? else {
@@ -304,20 +305,20 @@ fn block_ending_at(
             continue;
         };
         let height = raw.height.unsigned_abs();
-        match of_block.first() {
+        match block_rows.first() {
             None if raw.row_id != last_row => return Ok(None),
             Some(first) if first.height.unsigned_abs() != height => break,
             // The block that we read earlier cannot have had so many rows.
-            Some(_) if of_block.len() == BLOCK_ROWS_MAX => return Ok(None),
-            None | Some(_) => of_block.push(raw),
+            Some(_) if block_rows.len() == BLOCK_ROWS_MAX => return Ok(None),
+            None | Some(_) => block_rows.push(raw),
         }
     }
 
-    let mut gather = BlockBuilder::default();
-    for raw in of_block.into_iter().rev() {
-        gather.push(raw)?;
+    let mut builder = BlockBuilder::default();
+    for raw in block_rows.into_iter().rev() {
+        builder.push(raw)?;
     }
-    Ok(gather.finish())
+    Ok(builder.finish())
 }
 
 /// Reads the blocks after `tip` by height, whatever their order in the file. The first query covers
@@ -349,25 +350,25 @@ fn read_by_height(
 
     let mut from = tip.map_or(0, |tip| tip.height.saturating_add(1));
     let mut blocks = Vec::new();
-    let mut count = 0;
+    let mut rows_read = 0;
     let is_at_end = loop {
-        let Some(next) = next_height(connection, from)? else { break true };
+        let Some(first_height) = next_height(connection, from)? else { break true };
         debug_assert!((1..=HEIGHTS_PER_QUERY_MAX).contains(&width));
 
-        let to = next.saturating_add(width - 1);
+        let last_height = first_height.saturating_add(width - 1);
         let started = now();
-        let found = read_height_range(connection, next, to, last_row)?;
+        let found = read_height_range(connection, first_height, last_height, last_row)?;
         let rows: usize = found.iter().map(|block| block.rows.len()).sum();
-        count += rows;
+        rows_read += rows;
         blocks.extend(found);
-        from = to.saturating_add(1);
+        from = last_height.saturating_add(1);
 
         // Halve the range of heights after a large or slow query, and otherwise double it.
         let is_expensive = rows > ROWS_PER_READ / 4 || now() - started > QUERY_TIME_TARGET;
         width =
             if is_expensive { (width / 2).max(1) } else { (width * 2).min(HEIGHTS_PER_QUERY_MAX) };
 
-        if (now() >= until && !blocks.is_empty()) || count >= ROWS_PER_READ {
+        if (now() >= until && !blocks.is_empty()) || rows_read >= ROWS_PER_READ {
             break false;
         }
     };
@@ -443,20 +444,20 @@ fn read_height_range(
 
     // Merge the two queries by absolute height, one whole block at a time.
     let mut heads = [next_block_row(&mut sides[0])?, next_block_row(&mut sides[1])?];
-    let mut gather = BlockBuilder::default();
+    let mut builder = BlockBuilder::default();
     let mut blocks = Vec::new();
-    let mut count = 0;
-    while count < ROWS_PER_READ {
+    let mut rows_read = 0;
+    while rows_read < ROWS_PER_READ {
         let lowest = heads.iter().flatten().map(|raw| raw.height.unsigned_abs()).min();
         let Some(height) = lowest else { break };
         for (head, side) in heads.iter_mut().zip(&mut sides) {
             while let Some(raw) = head.take_if(|raw| raw.height.unsigned_abs() == height) {
-                gather.push(raw)?;
+                builder.push(raw)?;
                 *head = next_block_row(side)?;
-                count += 1;
+                rows_read += 1;
             }
         }
-        blocks.extend(gather.finish());
+        blocks.extend(builder.finish());
     }
 
     for block in &mut blocks {

@@ -1,14 +1,19 @@
 //! The database: LMDB behind [`DbView`](hypernode_core::contract::tables::DbView), one atomic write
 //! per event (`docs/protocol.md` §13).
 //!
-//! Invariants: [`Store::persist`] returns when the batch is on disk, whole; a failed one leaves
-//! nothing of it. LMDB runs with its default flags, which alone lose nothing in a power cut. One
-//! process writes. No transaction lives while the environment is closed to be opened again: writing
-//! borrows the store mutably, every reader borrows it.
+//! Invariants:
+//!
+//! - [`Store::persist`] returns when the whole batch is on disk. If it fails, nothing of the batch
+//!   is stored.
+//! - LMDB runs with its default flags, the only ones that lose nothing in a power cut.
+//! - Only one process writes.
+//! - No transaction is alive while the environment is reopened, because writing borrows the store
+//!   mutably and every view borrows it.
 //!
 //! [`Store::append`] is the cheap way to write. It puts a batch into the journal
 //! (`lmdb/journal.rs`), and keeps its changes in memory, where reads find them. Every commit of
-//! LMDB takes all of these changes in, so batches reach the disk in their order on either way.
+//! LMDB includes these changes, which is called *taking the journal in*. So batches reach the disk
+//! in order, whether they are appended or persisted.
 //!
 //! Reads go through a memory map: a disk that fails under a read ends the process (SIGBUS), and
 //! whoever supervises it starts it again. Nothing here decides what to store: the core does.
@@ -88,8 +93,8 @@ mod usage;
 mod value;
 mod walk;
 
-/// The memory for one write's dirty pages: twice a response with bodies, and what they change. To
-/// that come the journal's changes. They share a write only with a small batch.
+/// The memory for one write's dirty pages: twice a response with bodies, and what they change. The
+/// journal's changes are added, though only a small batch shares a write with them.
 pub const MEMORY_BYTES: usize = 8 * 1024 * 1024 + JOURNAL_BYTES;
 /// The map's size is a multiple of this, because memory pages have up to 64 KiB on ARM.
 const MAP_ALIGNMENT_BYTES: u64 = 64 * 1024;
@@ -250,7 +255,7 @@ impl Store {
 
     /// Writes all of a batch or nothing; on disk when this returns, like all batches before it.
     ///
-    /// After an error of this or any other write, [`Store::recover`] before anything else.
+    /// After an error of this or any other write, call [`Store::recover`] before anything else.
     pub fn persist(&mut self, batch: &Batch) -> Result<(), StoreError> {
         crash::point();
         self.commit(self.changes_of(batch)?)?;
@@ -329,7 +334,7 @@ impl Store {
         self.commit(changes)
     }
 
-    /// The changes of a batch, with the mirror of the sign state if that waits.
+    /// The changes of a batch, together with the pending mirror of the sign state, if there is one.
     fn changes_of(&self, batch: &Batch) -> Result<Changes, StoreError> {
         let Some(mut changes) = Changes::from_batch(batch) else {
             // This happens only if the core has made a key too long, or left the height out of one.
@@ -422,11 +427,11 @@ impl Store {
     }
 
     fn grow_map(&mut self) -> Result<(), StoreError> {
-        let most = self.map_max_bytes + self.pruning_headroom_bytes;
-        if self.map_bytes >= most {
+        let limit_bytes = self.map_max_bytes + self.pruning_headroom_bytes;
+        if self.map_bytes >= limit_bytes {
             return Err(StoreError::MapFull { dir: self.dir.clone(), bytes: self.map_bytes });
         }
-        self.map_bytes = self.map_bytes.saturating_mul(2).min(most);
+        self.map_bytes = self.map_bytes.saturating_mul(2).min(limit_bytes);
         self.open_environment()?;
         Ok(())
     }
@@ -521,8 +526,8 @@ impl OpenStore {
 
     /// Bytes of the file that LMDB may have pages in.
     fn used_bytes(&self) -> u64 {
-        let last = u64::try_from(self.env.info().last_page_number).unwrap_or(u64::MAX);
-        last.saturating_add(1).saturating_mul(self.page_bytes)
+        let last_page = u64::try_from(self.env.info().last_page_number).unwrap_or(u64::MAX);
+        last_page.saturating_add(1).saturating_mul(self.page_bytes)
     }
 
     /// Pads a truncated file with zeros up to its last page. Reading a mapped page beyond the end
@@ -557,7 +562,7 @@ impl OpenStore {
     fn init_or_check_metadata(&self, dir: &Path, network_id: Hash) -> Result<bool, StoreError> {
         let failed = |error| StoreError::from_lmdb(dir, "open", error);
         let mut txn = self.env.write_txn().map_err(failed)?;
-        let clean = layout::metadata_key(CLEAN_SHUTDOWN_KEY);
+        let clean_key = layout::metadata_key(CLEAN_SHUTDOWN_KEY);
         let was_clean = if self.tree.is_empty(&txn).map_err(failed)? {
             let format_key = layout::metadata_key(FORMAT_KEY);
             self.tree.put(&mut txn, &format_key, &FORMAT.to_be_bytes()).map_err(failed)?;
@@ -566,10 +571,10 @@ impl OpenStore {
             true
         } else {
             self.check_metadata(dir, &txn, network_id)?;
-            self.tree.get(&txn, &clean).map_err(failed)? == Some(&[1])
+            self.tree.get(&txn, &clean_key).map_err(failed)? == Some(&[1])
         };
         if was_clean {
-            self.tree.put(&mut txn, &clean, &[0]).map_err(failed)?;
+            self.tree.put(&mut txn, &clean_key, &[0]).map_err(failed)?;
         }
         txn.commit().map_err(|error| StoreError::from_lmdb(dir, "write", error))?;
         Ok(was_clean)

@@ -1,8 +1,8 @@
 //! Opens a ledger that belongs to another program, and leaves no file behind.
 //!
 //! In SQLite's WAL mode even a reader creates the files `-wal` and `-shm`. They would belong to us,
-//! and lock the ledger's owner out. So we use these files only while the owner has them, and else
-//! read the main file as one that nobody changes.
+//! and lock the ledger's owner out. So we use these files only while the owner has them. Otherwise
+//! we open the main file as immutable, and check afterwards that it has not changed.
 
 use std::fs::{self, File};
 use std::io;
@@ -89,7 +89,8 @@ impl LedgerOpener {
             // In one transaction, nobody can change the table between the check and the read.
             let transaction = connection.unchecked_transaction().map_err(to_fault)?;
             plain::check_columns_are_stored(&transaction)?;
-            query(&transaction, inode != self.last_device_and_inode)
+            let is_new_file = inode != self.last_device_and_inode;
+            query(&transaction, is_new_file)
         });
 
         // SQLite was told that the file cannot change. If it has, the result may be wrong.

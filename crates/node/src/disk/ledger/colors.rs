@@ -31,8 +31,8 @@ const KNOWN_COLORS: [&str; 11] = [
 ];
 
 impl LedgerFile {
-    /// For each colour the newest row `color:NAME` that the controller has sent. Anybody can send
-    /// one *to* it.
+    /// Reads each colour's list from the newest row `color:NAME` that the controller has sent. Rows
+    /// that were sent *to* the controller do not count, since anybody can send them.
     pub fn read_host_lists(&mut self, controller: &str) -> Result<HostListsByColor, LedgerError> {
         self.opener.read(|connection, _| {
             refuse_compressed(connection)?;

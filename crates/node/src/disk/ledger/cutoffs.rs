@@ -49,7 +49,7 @@ impl LedgerFile {
     }
 }
 
-/// Shows `cutoff` ever later blocks that were mined in time, up to the last of them.
+/// Finds the last block that was mined in time by binary search, and lets `cutoff` observe it.
 fn search(
     rows_from: &mut Statement<'_>,
     last_row: i64,

@@ -137,18 +137,25 @@ impl DummyLedger {
         )]
         let time = (at.0 / 10) as f64 / 100.0;
 
-        let row = "INSERT INTO transactions VALUES (?1, ?2, ?3, ?4, ?5, '', '', ?6, 0, ?7, '', '')";
+        let insert_row =
+            "INSERT INTO transactions VALUES (?1, ?2, ?3, ?4, ?5, '', '', ?6, 0, ?7, '', '')";
         // Bismuth writes in the order of the signed heights, so a mirror row comes first.
         if height % PAYOUT_INTERVAL_BLOCKS == 0 {
-            let whom = "Hypernode Payouts";
-            write.execute(row, params![-height, time, whom, whom, PAYOUT_COINS, block, 0])?;
+            let address = "Hypernode Payouts";
+            write.execute(
+                insert_row,
+                params![-height, time, address, address, PAYOUT_COINS, block, 0],
+            )?;
         }
 
         let sql = "INSERT INTO transactions SELECT ?1, ?2, address, recipient, amount, '', '', ?3, fee, 0, \
                    operation, openfield FROM waiting ORDER BY rowid";
         write.execute(sql, params![height, time, block])?;
         write.execute("DELETE FROM waiting", [])?;
-        write.execute(row, params![height, time, miner, miner, 0, block, MINING_REWARD_COINS])?;
+        write.execute(
+            insert_row,
+            params![height, time, miner, miner, 0, block, MINING_REWARD_COINS],
+        )?;
         write.commit()?;
         Ok(height)
     }

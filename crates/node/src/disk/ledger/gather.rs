@@ -90,7 +90,7 @@ impl ParsedRow {
         let kind = RegistryRequestKind::parse(
             row.get_ref(column::OPERATION)?.as_str().unwrap_or_default(),
         );
-        let order = match kind {
+        let request = match kind {
             Some(kind) => Some(Box::new(RegistryRequest {
                 height,
                 sender: lossy_text(row.get_ref(column::SENDER)?),
@@ -115,7 +115,7 @@ impl ParsedRow {
             recipient: read_address(row, column::RECIPIENT)?,
             sent: amount + fee,
             received: amount + reward,
-            order,
+            order: request,
         };
 
         let sender = row.get_ref(column::SENDER)?.as_str();
@@ -146,7 +146,7 @@ impl BlockBuilder {
         self.rows.first().map(|raw| raw.height.unsigned_abs())
     }
 
-    /// Adds the next row of the block, or the first one of another after `finish`.
+    /// Adds the next row of the block. After `finish`, the row begins a new block.
     pub(crate) fn push(&mut self, raw: ParsedRow) -> Result<(), LedgerError> {
         if raw.is_compressed_sum {
             return Err(LedgerError::compressed());
@@ -164,8 +164,8 @@ impl BlockBuilder {
     /// Builds a block from the collected rows, if there are any, and empties the builder.
     pub(crate) fn finish(&mut self) -> Option<PowBlock> {
         let height = self.height()?;
-        let next = Vec::with_capacity(self.rows.len());
-        let mut rows = std::mem::replace(&mut self.rows, next);
+        let empty = Vec::with_capacity(self.rows.len());
+        let mut rows = std::mem::replace(&mut self.rows, empty);
         rows.sort_unstable_by_key(|raw| raw.row_id);
         let last_row = rows.last().map_or(0, |raw| raw.row_id);
 
@@ -185,7 +185,7 @@ impl BlockBuilder {
 
 /// Appends the fields of a row that its block's id covers, including the ledger's own hash.
 fn append_block_hash_input(raw: &ParsedRow, bytes: &mut Vec<u8>) {
-    let PowRow { sender, recipient, sent, received, order } = &raw.content;
+    let PowRow { sender, recipient, sent, received, order: request } = &raw.content;
     // Leave out `Bis1` addresses, so that ids match those of nodes that do not know them. The
     // ledger's own hash covers them.
     for address in [sender, recipient] {
@@ -195,10 +195,10 @@ fn append_block_hash_input(raw: &ParsedRow, bytes: &mut Vec<u8>) {
     }
     bytes.extend(sent.to_be_bytes());
     bytes.extend(received.to_be_bytes());
-    if let Some(order) = order {
-        append_text(order.kind.operation(), bytes);
-        append_text(&order.sender, bytes);
-        append_text(&order.data, bytes);
+    if let Some(request) = request {
+        append_text(request.kind.operation(), bytes);
+        append_text(&request.sender, bytes);
+        append_text(&request.data, bytes);
     }
     if let Some(mined) = &raw.mined {
         append_text(&mined.hash, bytes);

@@ -29,12 +29,12 @@ pub(crate) fn refuse_views(connection: &Connection) -> Result<(), LedgerError> {
 /// missing, so that another file is not taken for an empty ledger. The schema can change at any
 /// time, so call this in the transaction that reads the rows.
 pub(crate) fn check_columns_are_stored(connection: &Connection) -> Result<(), LedgerError> {
-    let steps = format!("EXPLAIN SELECT {COLUMNS}, operation, openfield FROM transactions");
-    let mut statement = connection.prepare(&steps).map_err(to_fault)?;
+    let sql = format!("EXPLAIN SELECT {COLUMNS}, operation, openfield FROM transactions");
+    let mut statement = connection.prepare(&sql).map_err(to_fault)?;
     let mut rows = statement.query([]).map_err(to_fault)?;
     while let Some(row) = rows.next().map_err(to_fault)? {
-        let step: String = row.get("opcode").map_err(to_fault)?;
-        if COMPUTING_OPCODES.contains(&step.as_str()) {
+        let opcode: String = row.get("opcode").map_err(to_fault)?;
+        if COMPUTING_OPCODES.contains(&opcode.as_str()) {
             return Err(LedgerError::Foreign("its `transactions` is not a plain table".to_owned()));
         }
     }

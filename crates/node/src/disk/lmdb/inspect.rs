@@ -119,14 +119,14 @@ fn inspect_file(
 
     let mut flaws = Flaws::default();
     let mut walk = PageWalk::new(file, meta, progress)?;
-    let mut marks = BTreeMap::new();
-    let mut review = RecordChecker::default();
+    let mut metadata = BTreeMap::new();
+    let mut checker = RecordChecker::default();
     let mut newest_seal = Vec::new();
     visit_with_journal(&mut walk, journaled, &mut flaws, &mut |tree_key, stored, flaws| {
         if let Some(name) = layout::parse_metadata_key(tree_key) {
-            marks.insert(name.to_vec(), stored.to_vec());
+            metadata.insert(name.to_vec(), stored.to_vec());
             // Metadata sorts first, so the network is known when block 1's parent is checked.
-            review.set_network(stored_network_id(&marks));
+            checker.set_network(stored_network_id(&metadata));
             return;
         }
 
@@ -150,19 +150,19 @@ fn inspect_file(
         }
 
         if depth == Depth::Records {
-            review.check(table, &key, stored, flaws);
+            checker.check(table, &key, stored, flaws);
         }
     })?;
 
     if depth == Depth::Records {
-        review.finish(&mut flaws);
+        checker.finish(&mut flaws);
     }
     let free_pages = walk.check_free_pages(&mut flaws)?;
     found.free_bytes = free_pages as u64 * found.page_bytes;
-    check_metadata(&marks, network, &mut flaws);
+    check_metadata(&metadata, network, &mut flaws);
 
-    found.network = stored_network_id(&marks);
-    found.is_clean = metadata_value(&marks, CLEAN_SHUTDOWN_KEY) == Some(&[1]);
+    found.network = stored_network_id(&metadata);
+    found.is_clean = metadata_value(&metadata, CLEAN_SHUTDOWN_KEY) == Some(&[1]);
     found.sealed = parse::<StoredSeal>(&newest_seal).map(|stored| {
         let checkpoint = stored.checkpoint();
         (checkpoint.index, checkpoint.height.0)
@@ -193,19 +193,19 @@ fn visit_with_journal(
     Ok(())
 }
 
-fn metadata_value<'a>(marks: &'a BTreeMap<Vec<u8>, Vec<u8>>, name: &str) -> Option<&'a [u8]> {
-    marks.get(name.as_bytes()).map(Vec::as_slice)
+fn metadata_value<'a>(metadata: &'a BTreeMap<Vec<u8>, Vec<u8>>, name: &str) -> Option<&'a [u8]> {
+    metadata.get(name.as_bytes()).map(Vec::as_slice)
 }
 
-fn stored_network_id(marks: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<Hash> {
-    metadata_value(marks, NETWORK_ID_KEY)?.try_into().ok().map(Hash)
+fn stored_network_id(metadata: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<Hash> {
+    metadata_value(metadata, NETWORK_ID_KEY)?.try_into().ok().map(Hash)
 }
 
 /// Checks the metadata records: format, network, clean flag and mirror of the sign state.
-fn check_metadata(marks: &BTreeMap<Vec<u8>, Vec<u8>>, network: Option<Hash>, flaws: &mut Flaws) {
+fn check_metadata(metadata: &BTreeMap<Vec<u8>, Vec<u8>>, network: Option<Hash>, flaws: &mut Flaws) {
     let mut add = |name: &str, why: &str| flaws.add(METADATA_TABLE_NAME, Some(name.into()), why);
 
-    let format = metadata_value(marks, FORMAT_KEY);
+    let format = metadata_value(metadata, FORMAT_KEY);
     match format.and_then(|bytes| bytes.try_into().ok()).map(u32::from_be_bytes) {
         Some(FORMAT) => {}
         Some(found) => {
@@ -216,7 +216,7 @@ fn check_metadata(marks: &BTreeMap<Vec<u8>, Vec<u8>>, network: Option<Hash>, fla
         None => add(FORMAT_KEY, "there is no record of it"),
     }
 
-    match (stored_network_id(marks), network) {
+    match (stored_network_id(metadata), network) {
         (None, _) => add(NETWORK_ID_KEY, "there is no record of it"),
         (Some(found), Some(expected)) if found != expected => {
             let why = format!("it is of network {found}, the configuration of {expected}");
@@ -225,10 +225,10 @@ fn check_metadata(marks: &BTreeMap<Vec<u8>, Vec<u8>>, network: Option<Hash>, fla
         (Some(_), _) => {}
     }
 
-    if !matches!(metadata_value(marks, CLEAN_SHUTDOWN_KEY), Some([0 | 1])) {
+    if !matches!(metadata_value(metadata, CLEAN_SHUTDOWN_KEY), Some([0 | 1])) {
         add(CLEAN_SHUTDOWN_KEY, "it is neither yes nor no");
     }
-    if let Some(mirror) = metadata_value(marks, SIGN_STATE_MIRROR_KEY)
+    if let Some(mirror) = metadata_value(metadata, SIGN_STATE_MIRROR_KEY)
         && !sign_state_mirror::is_whole(mirror)
     {
         add(SIGN_STATE_MIRROR_KEY, "it is damaged");
@@ -237,7 +237,7 @@ fn check_metadata(marks: &BTreeMap<Vec<u8>, Vec<u8>>, network: Option<Hash>, fla
     let known =
         [FORMAT_KEY, NETWORK_ID_KEY, CLEAN_SHUTDOWN_KEY, SIGN_STATE_MIRROR_KEY, JOURNAL_SALT_KEY]
             .map(str::as_bytes);
-    for other in marks.keys().filter(|other| !known.contains(&other.as_slice())) {
-        add(&String::from_utf8_lossy(other), "nobody knows it");
+    for name in metadata.keys().filter(|name| !known.contains(&name.as_slice())) {
+        add(&String::from_utf8_lossy(name), "nobody knows it");
     }
 }

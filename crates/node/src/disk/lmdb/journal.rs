@@ -86,7 +86,7 @@ pub(super) struct Journal {
     last_entry_end: usize,
     /// The checksum of the last entry, or the id if there is none.
     previous: Checksum,
-    /// Where the copies begin that are written.
+    /// The offset in the file of each copy that is written.
     copies: &'static [usize],
     flush_mark: FlushMark,
 }

@@ -18,7 +18,8 @@ impl KeptTxn {
         self.0.lock().ok()?.take()
     }
 
-    /// Only for a transaction whose reads have all worked. After an error LMDB refuses further ones.
+    /// Keeps `txn` for the next reader. All its reads must have worked, because LMDB refuses
+    /// further reads after an error.
     pub(super) fn keep(&self, txn: ReadTxn) {
         if let Ok(mut kept) = self.0.lock() {
             *kept = Some(txn);

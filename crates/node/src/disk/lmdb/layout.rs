@@ -132,8 +132,8 @@ impl TableLayout {
         let TableLayout::Kind(ours) = self else { return SearchStep::End };
         let mut height = [0; HEIGHT_BYTES];
         height.copy_from_slice(&found[1..=HEIGHT_BYTES]);
-        let next = if kind < ours { Some(height) } else { next_height(height) };
-        match next {
+        let height_to_seek = if kind < ours { Some(height) } else { next_height(height) };
+        match height_to_seek {
             Some(height) => {
                 SearchStep::Seek([&[CHAIN_PREFIX], height.as_slice(), &[ours]].concat())
             }

@@ -23,7 +23,8 @@ pub(crate) fn create_if_missing(dir: &Path, map_bytes: u64) -> Result<(), StoreE
     let data = dir.join(DATA_FILE);
     let draft = dir.join(DRAFT_DIR);
     remove_draft(&draft).map_err(failed)?;
-    if if_found(fs::metadata(&data)).map_err(failed)?.is_some_and(|file| file.len() > 0) {
+    let existing = if_found(fs::metadata(&data)).map_err(failed)?;
+    if existing.is_some_and(|file| file.len() > 0) {
         return Ok(());
     }
 

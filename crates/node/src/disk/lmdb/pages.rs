@@ -120,14 +120,14 @@ pub(super) fn read_newest_meta(file: &File) -> PageResult<MetaPage> {
     if first.page_bytes != second.page_bytes {
         return corrupt("the two pages of metadata name different sizes of pages");
     }
-    let (newer, older, number) = if first.transaction_id < second.transaction_id {
+    let (newer, older, newer_page_number) = if first.transaction_id < second.transaction_id {
         (second, first, 1)
     } else {
         (first, second, 0)
     };
     // The meta pages are written in turn. Before the first write, both have transaction 0.
     let in_turn = newer.transaction_id.checked_sub(1) == Some(older.transaction_id)
-        && newer.transaction_id % 2 == number;
+        && newer.transaction_id % 2 == newer_page_number;
     if !in_turn && newer.transaction_id > 0 {
         return corrupt("the two pages of metadata are not of the last two transactions");
     }
@@ -238,8 +238,8 @@ impl Page {
         {
             return corrupt("its bounds are not those of a page");
         }
-        let least = if is_leaf { 1 } else { 2 };
-        if page.node_count() < least {
+        let nodes_min = if is_leaf { 1 } else { 2 };
+        if page.node_count() < nodes_min {
             return corrupt("there is too little in it");
         }
         Ok(page)
@@ -275,12 +275,13 @@ impl Page {
         if self.kind == PageKind::Branch {
             // On a 32-bit machine, page numbers have no top bits.
             let top = flags.checked_shl(32).unwrap_or(0);
-            return Ok(PageNode { key, value: PageNodeValue::Child(low | high << 16 | top) });
+            let child = low | (high << 16) | top;
+            return Ok(PageNode { key, value: PageNodeValue::Child(child) });
         }
 
         // After the key comes the value, or the number of its first overflow page.
         let start = start + key_bytes;
-        let bytes = low | high << 16;
+        let bytes = low | (high << 16);
         let value = match u16::try_from(flags) {
             Ok(0) => self.bytes.get(start..start.saturating_add(bytes)).map(PageNodeValue::Inline),
             Ok(OVERFLOW_VALUE_FLAG) if start + WORD_BYTES <= self.bytes.len() => {
@@ -310,17 +311,17 @@ pub(super) fn read_overflow(
     page: usize,
     bytes: usize,
 ) -> PageResult<(Vec<u8>, usize)> {
-    let least = (PAGE_HEADER_BYTES - 1 + bytes) / meta.page_bytes + 1;
+    let pages_min = (PAGE_HEADER_BYTES - 1 + bytes) / meta.page_bytes + 1;
     let mut head = [0; PAGE_HEADER_BYTES];
     let start = offset(meta, page)?;
     file.read_exact_at(&mut head, start)?;
     let pages = u32_at(&head, PAGE_HEADER_BYTES - 4) as usize;
-    let last = page.checked_add(pages.saturating_sub(1)).unwrap_or(NO_PAGE);
+    let last_page = page.checked_add(pages.saturating_sub(1)).unwrap_or(NO_PAGE);
 
-    if word_at(&head, 0) != page || flags(&head) != OVERFLOW_PAGE_FLAG || pages < least {
+    if word_at(&head, 0) != page || flags(&head) != OVERFLOW_PAGE_FLAG || pages < pages_min {
         return corrupt(format!("page {page} is not the first of the value's"));
     }
-    if last > meta.last_page || start.saturating_add(bytes as u64) > file.metadata()?.len() {
+    if last_page > meta.last_page || start.saturating_add(bytes as u64) > file.metadata()?.len() {
         return corrupt(format!("the value at page {page} is longer than the file"));
     }
 

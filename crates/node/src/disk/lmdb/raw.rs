@@ -1,4 +1,4 @@
-//! The rows of a database of any format, as bytes. It is read page by page, and never written.
+//! Reads the rows of a database of any format as bytes, page by page, without writing to its file.
 
 use std::fs::File;
 use std::io;
@@ -27,7 +27,7 @@ pub struct StoreMetadata {
 /// A callback that gets the key and the value of a row.
 pub(crate) type RowVisitor<'a> = dyn FnMut(&[u8], &[u8]) -> io::Result<()> + 'a;
 
-/// Reads the metadata records of the database in `dir`. One on a corrupt page counts as missing.
+/// Reads the metadata of the database in `dir`. A record on a corrupt page counts as missing.
 pub fn read_metadata(dir: &Path) -> io::Result<StoreMetadata> {
     let file = File::open(dir.join(DATA_FILE))?;
     let Some(meta) = unless_corrupt(pages::read_newest_meta(&file))? else {

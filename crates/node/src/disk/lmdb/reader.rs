@@ -1,5 +1,5 @@
-//! Reading the database: one transaction, so that all answers are of one moment. The journal's
-//! changes lie over LMDB's rows.
+//! Reads the database in one transaction, so that all answers describe the same moment. Where the
+//! journal has a change for a row, the change replaces LMDB's row.
 //!
 //! The methods of [`DbView`] cannot return errors. So a failed read returns `None`, and
 //! [`StoreView::finish`] reports the first error.
@@ -124,17 +124,18 @@ impl TreeView<'_> {
     }
 
     fn next(&self, table: Table, from: &[u8]) -> Result<Option<Entry>, ReadError> {
-        let part = TableLayout::for_table(table);
-        let mut tree_key = part.lower_bound_key(from);
+        let table_layout = TableLayout::for_table(table);
+        let mut tree_key = table_layout.lower_bound_key(from);
         while let Some((found, stored)) = self.first_from(&tree_key)? {
             // A corrupt key can be out of order, and continuing from it would loop for ever.
             if found < tree_key.as_slice() {
                 return Err(ReadError::OutOfOrder(table));
             }
-            tree_key = match (part.step_forward(found), stored) {
+            tree_key = match (table_layout.step_forward(found), stored) {
                 (SearchStep::Found(key), Some(stored)) => {
                     return verified_entry(table, key, stored).map(Some);
                 }
+                // The journal has deleted this row, so continue with the smallest key after it.
                 (SearchStep::Found(_), None) => [found, &[0]].concat(),
                 (SearchStep::Seek(next), _) => next,
                 (SearchStep::End, _) => break,
@@ -144,16 +145,17 @@ impl TreeView<'_> {
     }
 
     fn last(&self, table: Table) -> Result<Option<Entry>, ReadError> {
-        let part = TableLayout::for_table(table);
-        let mut bound = part.upper_bound_key();
+        let table_layout = TableLayout::for_table(table);
+        let mut bound = table_layout.upper_bound_key();
         while let Some((found, stored)) = self.last_before(&bound)? {
             if found >= bound.as_slice() {
                 return Err(ReadError::OutOfOrder(table));
             }
-            bound = match (part.step_backward(found), stored) {
+            bound = match (table_layout.step_backward(found), stored) {
                 (SearchStep::Found(key), Some(stored)) => {
                     return verified_entry(table, key, stored).map(Some);
                 }
+                // The journal has deleted this row, so continue below it.
                 (SearchStep::Found(_), None) => found.to_vec(),
                 (SearchStep::Seek(next), _) => next,
                 (SearchStep::End, _) => break,

@@ -91,7 +91,7 @@ fn keep_old_database(dir: &Path) -> io::Result<PathBuf> {
     }
 
     if raw::read_metadata(dir).is_ok_and(|metadata| metadata.journal.is_some()) {
-        // The node was not stopped in order, so its newest writes are only in the journal.
+        // The node did not stop cleanly, so its newest writes are only in the journal.
         let mut copy = name.clone().into_os_string();
         copy.push(".journal");
         if_found(fs::copy(dir.join(JOURNAL_FILE), copy))?;
