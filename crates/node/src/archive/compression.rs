@@ -14,8 +14,8 @@ const LEVEL: i32 = 1;
 /// The first bytes of a zstd frame.
 const MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
 
-/// How many bytes may yield nothing, as skippable and empty frames do. Beyond that, compressed data
-/// is never twice as long as its content.
+/// How many bytes of input may produce no output, as skippable and empty frames do. Apart from such
+/// frames, compressed data is never twice as long as its content.
 const IDLE_BYTES_MAX: u64 = 1024 * 1024;
 
 /// Whether a file with these first four bytes is zstd. `pzstd` begins with a skippable frame (RFC

@@ -2,8 +2,8 @@
 //!
 //! The mount point of a missing stick is an empty directory of the card. A backup there would fill
 //! the card, and be lost with it. So nothing is written below a known mount point while nothing is
-//! mounted there. Known are those of `/etc/fstab`, and those below which the node has pushed
-//! before.
+//! mounted there. A mount point is known if `/etc/fstab` lists it, or if the node has pushed to an
+//! archive below it before.
 //!
 //! If a disk is gone for good, its owner deletes its line in `archive-disks` in the data directory.
 
@@ -28,9 +28,9 @@ const MOUNT_ROOTS: [&str; 2] = ["/mnt", "/media"];
 pub fn check_mounted(data_dir: &Path, path: &Path) -> Result<(), ArchiveError> {
     let path = resolved(path);
     let fstab = listed_in_fstab(&fs::read_to_string(FSTAB).unwrap_or_default());
-    for (points, known_from) in
-        [(fstab, FSTAB.into()), (remembered_mounts(data_dir), data_dir.join(MOUNT_POINTS_FILE))]
-    {
+    let sources =
+        [(fstab, FSTAB.into()), (remembered_mounts(data_dir), data_dir.join(MOUNT_POINTS_FILE))];
+    for (points, known_from) in sources {
         let missing = points
             .into_iter()
             .find(|point| path.starts_with(resolved(point)) && !is_mounted(point));
@@ -46,11 +46,15 @@ pub fn check_mounted(data_dir: &Path, path: &Path) -> Result<(), ArchiveError> {
 pub fn check_archive_mounted(data_dir: &Path, dir: &Path) -> Result<(), ArchiveError> {
     check_mounted(data_dir, dir)?;
     let dir = resolved(dir);
-    let above = directory::folder_of(&dir);
-    let is_for_disks =
-        MOUNT_ROOTS.iter().any(|root| above.starts_with(root) && above != Path::new(root));
-    if is_for_disks && !dir.exists() && above.exists() && mount::mount_point(above).is_none() {
-        return Err(ArchiveError::Unmounted { point: above.to_owned(), known_from: None });
+    let parent = directory::folder_of(&dir);
+    let is_below_mount_root =
+        MOUNT_ROOTS.iter().any(|root| parent.starts_with(root) && parent != Path::new(root));
+    if is_below_mount_root
+        && !dir.exists()
+        && parent.exists()
+        && mount::mount_point(parent).is_none()
+    {
+        return Err(ArchiveError::Unmounted { point: parent.to_owned(), known_from: None });
     }
     Ok(())
 }

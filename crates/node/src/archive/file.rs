@@ -90,7 +90,8 @@ fn write_database(
         head.extend(export::private(db).filter(|item| !item.has_contact()));
     }
 
-    let mut stream = Writer::new(StreamKind::Export, network.id(), !newest.is_empty());
+    let has_snapshots = !newest.is_empty();
+    let mut stream = Writer::new(StreamKind::Export, network.id(), has_snapshots);
     stream.put(&Header { sealed, owner })?;
     source::visit_history(&export, Position::genesis(network), progress, |item| {
         stream.put(item)?;

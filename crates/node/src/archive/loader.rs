@@ -1,7 +1,7 @@
 //! Builds a new database from a backup, and replaces the node's database with it.
 //!
-//! The old database stays as `chain/replaced.mdb`, after a crash with its journal as
-//! `replaced.mdb.journal`. The states of its programs move to `programs/replaced`.
+//! The old database stays as `chain/replaced.mdb`. If the node had crashed, its journal stays too,
+//! as `replaced.mdb.journal`. The states of the programs move to `programs/replaced`.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -111,15 +111,15 @@ impl<'a> BackupImporter<'a> {
     ) -> Result<(), ArchiveError> {
         // Skip another node's private rows, or we would submit its pending records as ours.
         let takes_private = owner.is_some() && owner == self.target.own && !self.keeps_old_database;
-        let mut is_over = false;
-        while !is_over {
+        let mut is_at_end = false;
+        while !is_at_end {
             let mut items = Vec::new();
             let mut bytes = 0;
-            while bytes < BATCH_BYTES && !is_over {
+            while bytes < BATCH_BYTES && !is_at_end {
                 let item: Option<Item> = stream.next()?;
                 // A tiny item takes far more room in memory than in the stream.
                 bytes += codec::encode(&item).len() + size_of::<Item>();
-                is_over = item.is_none();
+                is_at_end = item.is_none();
                 if let Some(item) = item
                     && (takes_private || !item.is_private())
                 {
@@ -200,9 +200,9 @@ struct OldDatabase {
 }
 
 fn read_old_database(target: &RestoreTarget<'_>) -> Result<OldDatabase, StoreError> {
-    let snapshot = ReadOnlyStore::open(target.data_dir, target.network.id())?;
-    let sign_state_mirror = snapshot.mirrored_sign_state()?;
-    let db = snapshot.reader();
+    let store = ReadOnlyStore::open(target.data_dir, target.network.id())?;
+    let sign_state_mirror = store.mirrored_sign_state()?;
+    let db = store.reader();
     let private_rows = export::private(&db).collect();
     let is_worth_keeping = db.last(Table::Main).is_some();
     db.finish()?;

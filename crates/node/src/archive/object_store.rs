@@ -102,8 +102,8 @@ impl ObjectStore {
         }
     }
 
-    /// Makes the directory of a new archive. Only this does, so a push fails if its disk is
-    /// unmounted while it runs.
+    /// Makes the directory of a new archive. `put` does not make it, so that a push fails if its
+    /// disk is unmounted while it runs.
     pub(crate) fn create_archive_dir(&self) -> io::Result<()> {
         let ObjectStore::Directory(dir) = self else { return Ok(()) };
         // Do not create a missing parent, which may be on a disk that is not mounted.
@@ -119,6 +119,7 @@ impl ObjectStore {
         }
         match self {
             ObjectStore::Directory(dir) => {
+                // Fail if the archive's directory is gone, rather than make it again.
                 fs::metadata(dir)?;
                 let path = dir.join(name);
                 directory::make(directory::folder_of(&path))?;

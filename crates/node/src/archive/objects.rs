@@ -100,7 +100,7 @@ pub fn push(
     progress: &mut Progress<'_>,
 ) -> Result<Pushed, ArchiveError> {
     let network = source.network;
-    let (Index { end: since, mut segments }, old) = match read_head(store, network)? {
+    let (Index { end: since, mut segments }, old_snapshots) = match read_head(store, network)? {
         Some(head) => (head.index, head.snapshots),
         None if store.has_other_files()? => return Err(ArchiveError::NotEmpty),
         None => (Index { end: Position::genesis(network), segments: Vec::new() }, Vec::new()),
@@ -112,7 +112,8 @@ pub fn push(
     } else {
         1
     };
-    for (number, digest) in segments.iter().enumerate().skip(segments.len() % step).step_by(step) {
+    let offset = segments.len() % step;
+    for (number, digest) in segments.iter().enumerate().skip(offset).step_by(step) {
         let name = segment_name(number, digest);
         if !store.has(&name)? {
             return Err(missing_object(&name));
@@ -120,7 +121,7 @@ pub fn push(
     }
 
     store.create_archive_dir()?;
-    let first = since.checkpoint.height.next();
+    let first_height = since.checkpoint.height.next();
     let mut upload = Uploader { store, objects_uploaded: 0, bytes: 0 };
     let HeadInput { history_end: end, state_items, newest_snapshots, prune_floor } =
         view::stream_backup_chunks(
@@ -134,7 +135,13 @@ pub fn push(
         )?;
 
     // The head goes after all that it lists, so that a push that breaks off leaves a valid archive.
-    let snapshots = stored_snapshots::push(&mut upload, source, newest_snapshots, &old, first)?;
+    let snapshots = stored_snapshots::push(
+        &mut upload,
+        source,
+        newest_snapshots,
+        &old_snapshots,
+        first_height,
+    )?;
     let head = ArchiveHead { index: Index { end, segments }, state_items, snapshots };
     upload.send(HEAD_OBJECT_NAME, &head.encode(network.id())?)?;
 
@@ -149,10 +156,16 @@ pub fn push(
     let cleanup_error = if head.snapshots.is_empty() {
         None
     } else {
-        stored_snapshots::delete_old(store, [&head.snapshots, &old], since.checkpoint.height).err()
+        stored_snapshots::delete_old(
+            store,
+            [&head.snapshots, &old_snapshots],
+            since.checkpoint.height,
+        )
+        .err()
     };
-    let pruned_before =
-        prune_floor.is_above(first).then(|| (first, Height(prune_floor.height.0 - 1)));
+    let pruned_before = prune_floor
+        .is_above(first_height)
+        .then(|| (first_height, Height(prune_floor.height.0 - 1)));
     Ok(Pushed {
         seal: head.index.end.checkpoint.index,
         height: head.index.end.checkpoint.height,
@@ -180,15 +193,18 @@ fn write_segments(
     let prune_floor = Floor::of(db);
 
     let network = source.network.id();
-    let mut open = None;
+    let has_snapshots = false;
+    let mut open_segment = None;
     let history_end = source::visit_history(&export, since, progress, |item| {
-        open.get_or_insert_with(|| Writer::new(StreamKind::Segment, network, false)).put(item)?;
-        if let Some(full) = open.take_if(|writer| writer.plain_bytes() >= segment_bytes) {
+        let writer = open_segment
+            .get_or_insert_with(|| Writer::new(StreamKind::Segment, network, has_snapshots));
+        writer.put(item)?;
+        if let Some(full) = open_segment.take_if(|writer| writer.plain_bytes() >= segment_bytes) {
             emit(Segment::finish(full))?;
         }
         Ok(())
     })?;
-    if let Some(last) = open {
+    if let Some(last) = open_segment {
         emit(Segment::finish(last))?;
     }
     Ok(HeadInput { history_end, state_items, newest_snapshots, prune_floor })
@@ -225,7 +241,8 @@ impl ArchiveHead {
         let mut state_items = Vec::new();
         while let Some(item) = stream.next()? {
             state_items.push(item);
-            if stream.plain_bytes() + size_of_val(&state_items[..]) as u64 > HEAD_MEMORY_BYTES_MAX {
+            let memory_bytes = stream.plain_bytes() + size_of_val(&state_items[..]) as u64;
+            if memory_bytes > HEAD_MEMORY_BYTES_MAX {
                 return Err(too_large_error());
             }
         }

@@ -1,6 +1,6 @@
 //! The snapshots of programs in an export or an archive.
 //!
-//! Once calls are pruned, the chain alone cannot rebuild a key space. So a copy also holds the
+//! Once calls are pruned, the chain alone cannot rebuild a key space. So a backup also holds the
 //! newest agreed snapshot of each topic. A snapshot is opaque here: the chain names its length and
 //! its hash.
 //!
@@ -52,8 +52,8 @@ pub(super) struct NewestSnapshot {
     file: Option<File>,
 }
 
-/// The topics that cannot be rebuilt from a copy. A restored node that lacks calls accepts only the
-/// newest agreed snapshot.
+/// The topics that cannot be rebuilt from a backup. A restored node that lacks calls accepts only
+/// the newest agreed snapshot.
 pub(super) fn spaces_lacking_snapshot(entries: &[Entry]) -> Vec<String> {
     entries
         .iter()

@@ -1,9 +1,9 @@
 //! What an import does to the directories of the key spaces.
 //!
-//! Their states belong to the old database, and may be ahead of the new one or on another chain. So
-//! they are moved aside, and each program starts again from a snapshot or from its first call.
-//! Snapshots up to the new seal stay, because an export may lack them, and a program uses one only
-//! if the chain names its hash.
+//! The states in them belong to the old database, and may be ahead of the new one or on another
+//! chain. So they are moved aside, and each program starts again from a snapshot or from its first
+//! call. Snapshots up to the new seal stay, because an export may lack them, and a program uses one
+//! only if the chain names its hash.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -35,7 +35,9 @@ impl<'a> LockedKeySpaces<'a> {
     pub(crate) fn lock(data_dir: &'a Path) -> Result<LockedKeySpaces<'a>, ArchiveError> {
         let mut locked = Vec::new();
         for dir in entries(&programs_dir(data_dir))?.into_iter().filter(|path| path.is_dir()) {
-            if dir.file_name().is_some_and(|name| name.as_encoded_bytes().contains(&b'-')) {
+            let is_key_space =
+                dir.file_name().is_some_and(|name| name.as_encoded_bytes().contains(&b'-'));
+            if is_key_space {
                 match Lock::acquire(&dir.join(LOCK)) {
                     Ok(lock) => locked.push((dir, lock)),
                     Err(LockError::Held { .. }) => return Err(ArchiveError::ProgramRuns(dir)),
@@ -126,7 +128,7 @@ fn commit_snapshot(draft: Draft, path: &Path) -> io::Result<()> {
     draft.persist(path)
 }
 
-/// The directory that holds those of all key spaces.
+/// The parent of the directories of all key spaces.
 fn programs_dir(data_dir: &Path) -> PathBuf {
     directory::folder_of(&hypernode_spaces::layout::directory(data_dir, "any:space")).to_owned()
 }

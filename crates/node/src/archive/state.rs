@@ -34,7 +34,8 @@ impl ArchiveState {
     /// does.
     pub fn record_start(data_dir: &Path, now: u64) -> io::Result<()> {
         let mut state = ArchiveState::read_to_change(data_dir)?;
-        if state.error.is_none() && state.last_attempt != state.last_success.unwrap_or(0) {
+        let has_ended_well = state.last_attempt == state.last_success.unwrap_or(0);
+        if state.error.is_none() && !has_ended_well {
             state.error = Some("the last push was interrupted".to_owned());
         }
         ArchiveState { last_attempt: now, ..state }.write(data_dir)

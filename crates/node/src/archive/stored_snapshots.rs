@@ -29,14 +29,14 @@ pub(super) fn push(
 ) -> Result<Vec<Entry>, ArchiveError> {
     let mut entries = Vec::new();
     for mut snapshot in newest {
-        let old = old.iter().find(|old| old.agreed.topic == snapshot.agreed.topic);
+        let old_entry = old.iter().find(|entry| entry.agreed.topic == snapshot.agreed.topic);
         // An archive without an entry may have missed any call that the node has pruned.
-        let lacks_calls = match old {
-            Some(old) => old.lacks_calls || snapshot.calls_gone_below > first,
+        let lacks_calls = match old_entry {
+            Some(entry) => entry.lacks_calls || snapshot.calls_gone_below > first,
             None => snapshot.calls_gone_below > Height(0),
         };
 
-        let was_held = old.and_then(|old| old.held.clone());
+        let was_held = old_entry.and_then(|entry| entry.held.clone());
         let mut absent = Vec::new();
         for number in 0..snapshots::part_count(&snapshot.agreed) {
             if !upload.store.is_known_to_exist(&part_name(&snapshot.agreed, number))? {
@@ -79,11 +79,11 @@ fn decode_part(bytes: &[u8], network: Hash) -> Result<Vec<u8>, ArchiveError> {
     Ok(part)
 }
 
-/// Deletes the snapshots that neither the new list nor the one before it names. A restore may still
-/// be reading by the older one.
+/// Deletes the snapshots that neither the new list nor the previous one names. A restore that is
+/// under way may still use the previous list.
 ///
-/// Those above `older_height`, where the archive ended before this push, stay too: another node may
-/// be uploading them.
+/// Snapshots above `older_height`, where the archive ended before this push, stay too: another node
+/// may be uploading them.
 pub(super) fn delete_old(
     store: &ObjectStore,
     lists: [&[Entry]; 2],

@@ -34,9 +34,9 @@ const FRAME_BYTES: usize = 1024 * 1024;
 /// Each message has a signature, which does not compress. So a chain shrinks to a thousandth at most,
 /// even if all its records are as long as they may be, and of one letter.
 const EXPANSION_MAX: u64 = 4_096;
-/// How much more a stream may unpack to, for what has no signatures.
+/// How many bytes a stream may unpack to beyond that ratio, for data without signatures.
 const FREE_BYTES: u64 = 64 << 20;
-/// The same for snapshots, whose values may be all zeros.
+/// The most that snapshots add to [`FREE_BYTES`]. Their values may be all zeros.
 const FREE_SNAPSHOT_BYTES_MAX: u64 = 1 << 30;
 
 /// What a stream is. The first line is this name, a space, and the format.
@@ -167,7 +167,7 @@ impl<'a> StreamDecoder<'a> {
             (_, plain) = unpack_once(plain).map_err(read_error)?;
         }
 
-        let mut reader = StreamDecoder {
+        let mut decoder = StreamDecoder {
             plain,
             digest: Blake2b::new(),
             verified_digest: None,
@@ -177,24 +177,24 @@ impl<'a> StreamDecoder<'a> {
             free_bytes: FREE_BYTES,
         };
 
-        match reader.read_bytes(kind.name().len()) {
+        match decoder.read_bytes(kind.name().len()) {
             Ok(name) if name == kind.name().as_bytes() => {}
             Err(error @ ArchiveError::Io(_)) => return Err(error),
             Err(error) if is_packed => return Err(error),
             Ok(_) | Err(_) => return Err(ArchiveError::NoExport(start)),
         }
 
-        match reader.read_array()? {
+        match decoder.read_array()? {
             FORMAT => {}
-            FORMAT_WITH_SNAPSHOTS => reader.expects_snapshot_section = true,
+            FORMAT_WITH_SNAPSHOTS => decoder.expects_snapshot_section = true,
             _ => return Err(ArchiveError::NewerFormat),
         }
 
-        let found = Hash(reader.read_array()?);
+        let found = Hash(decoder.read_array()?);
         if found != network {
-            return Err(reader.corruption_error_or(ArchiveError::OtherNetwork(found)));
+            return Err(decoder.corruption_error_or(ArchiveError::OtherNetwork(found)));
         }
-        Ok(reader)
+        Ok(decoder)
     }
 
     /// The next value, which must be there.
@@ -238,8 +238,8 @@ impl<'a> StreamDecoder<'a> {
         }
     }
 
-    /// Returns the stream's own error if what was just read is damaged, and otherwise `error`. That
-    /// shows in the checksum at the end of its frame, so this reads only a little further.
+    /// Returns the stream's own error if what was just read is damaged, and otherwise `error`.
+    /// Damage shows in the checksum at the end of its frame, so this reads only a little further.
     pub(crate) fn corruption_error_or(&mut self, error: ArchiveError) -> ArchiveError {
         let end = self.plain_bytes + 2 * FRAME_BYTES as u64;
         while self.verified_digest.is_none() && self.plain_bytes < end {

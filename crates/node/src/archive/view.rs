@@ -4,9 +4,9 @@
 //! that waited for an upload would make each write of the node cost some hundred KB for good. So
 //! none is open while anything is sent.
 //!
-//! A small copy is read into memory in one transaction. A large one takes many, which must all show
-//! the same history. They do, since sealed blocks never change, and a node does not prune while
-//! another process has its database open. Each new transaction checks it.
+//! A small backup is read into memory in one transaction. A large one takes many transactions,
+//! which must all show the same history. They do, since sealed blocks never change, and a node does
+//! not prune while another process has its database open. Each transaction is checked for that.
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use hypernode_core::retention::extent::StoredHistoryExtent;
 use super::error::ArchiveError;
 use crate::disk::lmdb::{ReadOnlyStore as Database, StoreView};
 
-/// A copy of up to this size is read in one transaction.
+/// A backup of up to this size is read in one transaction.
 const SMALL_COPY_BYTES_MAX: usize = 2 * 1024 * 1024;
 /// Within this time a node notices that its database is read, and pauses pruning.
 const PRUNING_PAUSE_WAIT: Duration = Duration::from_millis(5_500);
@@ -37,7 +37,7 @@ pub(super) fn stream_backup_chunks<C: AsRef<[u8]>, T>(
     mut read: impl FnMut(&dyn DbView, &mut ChunkSink<'_, C>) -> Result<T, ArchiveError>,
     mut send: impl FnMut(C) -> Result<(), ArchiveError>,
 ) -> Result<T, ArchiveError> {
-    // Try to hold the whole copy in memory. The error stops `read` once it is too large for that.
+    // Try to hold the whole backup in memory. The error stops `read` once it is too large for that.
     let reader = database.reader();
     let mut chunks = Vec::new();
     let mut bytes = 0;
@@ -60,7 +60,7 @@ pub(super) fn stream_backup_chunks<C: AsRef<[u8]>, T>(
         return Ok(value);
     }
 
-    // The copy is large, so it is read again and sent chunk by chunk, once pruning has paused.
+    // The backup is large, so it is read again and sent chunk by chunk, once pruning has paused.
     drop(chunks);
     let before = sleep_then_read_extent(PRUNING_PAUSE_WAIT, &database);
     let extent = sleep_then_read_extent(BACKFILL_DETECTION_TIME, &database);

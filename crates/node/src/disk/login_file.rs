@@ -1,7 +1,7 @@
-//! The hash of the page's password, and who may set a new one: a card's first visitor for some
-//! time, or whoever has a certain login link.
+//! The hash of the page's password, and who may set a new password, which is called a *claim*. The
+//! first visitor may claim for a limited time, and so may whoever has a certain login link.
 //!
-//! All is in one file, so that a claim sets the password and ends both rights in one step.
+//! All of this is in one file, so that a claim sets the password and ends both rights in one step.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -81,8 +81,8 @@ impl LoginFile {
     /// The record for a new password. It names the last backup itself, so that one write both sets
     /// the password and outdates that backup.
     pub(crate) fn new_record(&self, password_hash: String) -> LoginRecord {
-        let last = self.path.parent().and_then(|data_dir| LastBackup::read(data_dir).ok());
-        let earlier_backup = last.and_then(|backup| backup.made_at);
+        let last_backup = self.path.parent().and_then(|data_dir| LastBackup::read(data_dir).ok());
+        let earlier_backup = last_backup.and_then(|backup| backup.made_at);
         LoginRecord { password_hash: Some(password_hash), earlier_backup, ..LoginRecord::default() }
     }
 

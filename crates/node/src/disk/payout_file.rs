@@ -11,7 +11,7 @@ use super::small_file::SmallFile;
 
 /// The file's name in the data directory.
 pub(crate) const FILE: &str = "payouts.json";
-/// The book of a backup, until the node has added it to its own. That one may be the newer.
+/// Holds the book of a backup until the node has merged it into its own book, which may be newer.
 const RESTORED_FILE: &str = "payouts-restored.json";
 
 /// The book as it is on the disk. `None` if it has never been written.

@@ -1,5 +1,5 @@
-//! What a node must still know after it has lost its database: whom it trusts, which restarts count,
-//! where its network is, and that it has had a chain.
+//! What a node must still know after it has lost its database: whom it trusts, which restarts
+//! count, where its network is, and that it has had a chain.
 //!
 //! The network file may be years old. Without the trust lists, a node that fetches the chain again
 //! would obey restart keys that were revoked. Without the restarts it could take a branch that the
@@ -88,8 +88,8 @@ impl RecoveryState {
         self.lists.iter().cloned().map(|list| Input::TrustList(Box::new(list))).chain(restarts)
     }
 
-    /// Returns whether any of the lists is new. Saved ones stay, since a new database has none until
-    /// it has been given them.
+    /// Adds trust lists, and returns whether any of them is new. Saved lists that are not among
+    /// them stay, since a new database has no lists until it is given the saved ones.
     pub(crate) fn add_lists<'a>(&mut self, lists: impl Iterator<Item = &'a SignedList>) -> bool {
         let mut has_changed = false;
         for signed in lists {
@@ -141,7 +141,7 @@ impl RecoveryState {
         self.hosts != known
     }
 
-    /// Begins new settings with the contact, if damage has taken the old ones.
+    /// If the settings were lost to damage, writes new ones that hold only the saved contact.
     pub(crate) fn restore_contact(&self, data_dir: &Path) {
         let file = SettingsFile::in_dir(data_dir);
         if self.contact.is_some() && file.read().is_ok() && file.is_lost() {

@@ -1,5 +1,6 @@
-//! Empty files that say what a board has repaired by itself, and by their dates when. The node's
-//! health finds them, and so the owner is told after the restart that a repair takes.
+//! Empty files that record what a board has repaired by itself. The date of a file says when.
+//!
+//! A repair restarts the node. Afterwards its health check finds these files, and tells the owner.
 
 use std::path::{Path, PathBuf};
 

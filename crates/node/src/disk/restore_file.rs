@@ -63,9 +63,9 @@ pub struct Unpacked {
     pub payouts: Option<PayoutBook>,
 }
 
-/// Takes a backup apart. `way` is `None` if the node begins a new network.
-pub fn unpack(backup: Backup, way: Option<RestoreMethod>) -> Unpacked {
-    let last = if way.is_some() { LastBackup::of(&backup) } else { LastBackup::default() };
+/// Takes a backup apart. `method` is `None` if the node begins a new network.
+pub fn unpack(backup: Backup, method: Option<RestoreMethod>) -> Unpacked {
+    let last = if method.is_some() { LastBackup::of(&backup) } else { LastBackup::default() };
     let Backup {
         seal,
         monitors,
@@ -73,8 +73,8 @@ pub fn unpack(backup: Backup, way: Option<RestoreMethod>) -> Unpacked {
         // `last` has these.
         made_at: _,
         cold_key: _,
-        // `join --restore` makes the node from these, and the setup request adds its settings to
-        // those.
+        // `join --restore` makes the node from these fields. The setup request adds its own
+        // settings to those of the backup.
         network: _,
         peers: _,
         port: _,
@@ -86,7 +86,7 @@ pub fn unpack(backup: Backup, way: Option<RestoreMethod>) -> Unpacked {
         registered_reward: _,
     } = backup;
 
-    let wait = (way == Some(RestoreMethod::WithSameKey)).then(|| RestoredKey::new(seal, None));
+    let wait = (method == Some(RestoreMethod::WithSameKey)).then(|| RestoredKey::new(seal, None));
     let pending = PendingRestore { monitors, wait, ..PendingRestore::default() };
     Unpacked { pending, last, payouts }
 }
@@ -104,8 +104,9 @@ impl PendingRestore {
 impl LastBackup {
     pub(crate) fn of(backup: &Backup) -> LastBackup {
         let Backup { monitors, settings, others, network, key, cold_key, .. } = backup;
-        // A setting that an update adds must not make the backup look old. The mailbox's
-        // members only follow the list of members, and a change that is under way passes.
+        // A setting that an update adds must not make the backup look old, so defaults are left
+        // out. So are `mailbox_members`, which only follows the list of members, and `change`,
+        // which is temporary.
         let mut chosen = json!(settings);
         let defaults = json!(SavedSettings::default());
         if let Some(all) = chosen.as_object_mut() {

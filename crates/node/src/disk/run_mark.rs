@@ -1,9 +1,10 @@
-//! The mark by which `run --rescue` learns that its last process has died, since systemd does not
-//! say so. It also tells the watcher why a node cannot start.
+//! A file, the *mark*, by which `run --rescue` learns that its last process has died, since systemd
+//! does not say so. It also tells the watcher why a node cannot start.
 //!
 //! A power cut must not count as a death, or each one would cost a long check. So the mark lies
-//! beside the API's socket, which the package keeps in memory. Elsewhere the id of the boot tells
-//! the two apart. The package's sandbox hides that id.
+//! beside the API's socket, in a directory that the package keeps in memory. Without the package
+//! the mark may outlast a power cut, and is then recognised by its boot id. The package cannot rely
+//! on that id, because its sandbox hides it.
 
 use std::fs::{self, Permissions};
 use std::io::{self, Write};

@@ -1,5 +1,5 @@
-//! What the owner has chosen through the API. The node cannot write its configuration, so it keeps
-//! these in its data directory.
+//! The settings that the owner has chosen through the API. The node cannot write its configuration
+//! file, so it keeps them in its data directory.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -161,10 +161,10 @@ impl SignStateFile {
         // Has there been a file before? A first start leaves a mark, makes the lock file, makes the
         // file, and removes the mark. So a lock file with neither mark nor file beside it means
         // that somebody has removed the file.
-        let first_start = path.with_extension("first");
-        let was_used = !is_there && lock_path.exists() && !first_start.exists();
+        let first_start_mark = path.with_extension("first");
+        let was_used = !is_there && lock_path.exists() && !first_start_mark.exists();
         if !is_there && !was_used {
-            file_permissions::open_or_make(&first_start).map_err(io("make"))?;
+            file_permissions::open_or_make(&first_start_mark).map_err(io("make"))?;
             // The mark must be on disk before the lock file is. Otherwise a power cut could leave
             // the lock file alone, and a new key would look used.
             directory::sync(dir).map_err(io("make"))?;
@@ -184,8 +184,8 @@ impl SignStateFile {
             create(&path, content).map_err(io("make"))?;
         }
 
-        if first_start.exists() {
-            fs::remove_file(&first_start).map_err(io("make"))?;
+        if first_start_mark.exists() {
+            fs::remove_file(&first_start_mark).map_err(io("make"))?;
             directory::sync(dir).map_err(io("make"))?;
         }
 
@@ -273,8 +273,8 @@ fn take_lock(path: &Path, lock_path: &Path) -> Result<Lock, SignStateError> {
     })
 }
 
-/// Reads the file, or one page more than it should have. A page that the card cannot deliver is
-/// returned as zeros, so that it counts as damaged and the other one is used.
+/// Reads the file, but at most one page more than it should have. A page that the card cannot
+/// deliver is returned as zeros, so that it counts as damaged and the other one is used.
 fn read_pages(path: &Path) -> io::Result<Vec<u8>> {
     let mut file = match File::open(path) {
         Err(error) if is_bad_block(&error) => return Ok(vec![0; FILE_BYTES]),

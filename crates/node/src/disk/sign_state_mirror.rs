@@ -38,7 +38,7 @@ pub fn decode(stored: &[u8], key: PublicKey) -> SignState {
     }
 }
 
-/// The key that these bytes belong to, if they know a vote of it.
+/// The key that this mirror belongs to, if the mirror records a vote.
 pub fn voter(stored: &[u8]) -> Option<PublicKey> {
     let (key, _, _, vote) = decode_mirror(stored)?;
     vote.is_some().then_some(key)

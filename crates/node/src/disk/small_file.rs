@@ -1,16 +1,17 @@
-//! The one way to keep a small text file, so that a bad card neither changes nor loses it unnoticed.
+//! Stores a small text file so that a bad card neither changes nor loses it unnoticed.
 //!
 //! The *original* ends in a checksum, and `NAME.copy` holds the same text again. Reading repairs
-//! either one from the other. The damaged bytes stay beside them, which is how the node's health
-//! learns of the damage, whichever process has found it.
+//! either one from the other. The damaged bytes stay beside them as the *remains*, from which the
+//! node's health check learns of the damage, whichever process has found it.
 //!
 //! A person, or a program that knows nothing of copies, may rewrite or delete the original. A copy
 //! must never undo that, since it could bring back an old password. So:
 //!
 //! - A valid original outranks its copy, even without a checksum.
-//! - The copy is deleted before the original changes. So a copy without an original means that a
-//!   check of the disk has taken that away, or somebody who knows nothing of copies. Unless the file
-//!   is [`SmallFile::restored_if_missing`], it counts as lost, and the copy is kept as its remains.
+//! - The copy is deleted before the original changes. So if there is a copy without an original,
+//!   either a check of the disk or somebody who knows nothing of copies has removed the original.
+//!   Unless the file is [`SmallFile::restored_if_missing`], it then counts as lost, and the copy is
+//!   kept as its remains.
 //! - A copy names the inode of its original, and is void once another file has taken that place.
 
 use std::fs::{self, File, Metadata, Permissions};
@@ -72,7 +73,8 @@ impl<'a> SmallFile<'a> {
         SmallFile { has_copy: false, ..self }
     }
 
-    /// For contents that let nobody in, and without which the owner would not even be told.
+    /// Restores a missing original from its copy. Use it for contents that grant no access, and
+    /// whose loss could keep alerts from reaching the owner.
     pub(crate) fn restored_if_missing(self) -> Self {
         SmallFile { is_restored_if_missing: true, ..self }
     }
@@ -117,7 +119,8 @@ impl<'a> SmallFile<'a> {
         Ok(Contents::Valid(value))
     }
 
-    /// Like [`Self::read`], for a caller that goes on without a lost file. That is set aside.
+    /// Like [`Self::read`], but returns the default for a missing or lost file. A lost file is set
+    /// aside.
     pub(crate) fn read_or_default<T: Default>(
         self,
         parse: impl Fn(&[u8]) -> Option<T>,
@@ -237,7 +240,8 @@ impl<'a> SmallFile<'a> {
         SecondCopy::write(&self.copy_path(), self.mode, bytes, original)
     }
 
-    /// The original is not renamed, since after a power cut it would then count as deleted.
+    /// Saves a copy of the damaged bytes as the remains. Renaming the original instead would make
+    /// it count as deleted after a power cut.
     fn keep_damaged(self, bytes: &[u8]) -> io::Result<()> {
         directory::replace(&DamageOutcome::Repaired.remains_of(self.path), |file| {
             file.write_all(bytes)

@@ -54,8 +54,8 @@ impl HistoryFile {
 
     /// Sets a damaged file aside, so that the loss is reported, and keeps its intact rows.
     ///
-    /// Hours in which the node did not run are zeros. But the file grows only by a row, so it must
-    /// end in one.
+    /// The entries of hours in which the node did not run are zeros. But the file grows only when a
+    /// row is written, so its last entry must be a row.
     pub(crate) fn repair(&self) -> io::Result<()> {
         let Some(file) = if_found(File::open(&self.path))? else { return Ok(()) };
         let bytes = match read_up_to(file, HOURS_KEPT * ENTRY_BYTES as u64) {
@@ -64,8 +64,9 @@ impl HistoryFile {
         };
         let entries = bytes.chunks(ENTRY_BYTES);
         let ends_in_row = entries.clone().next_back().is_some_and(is_intact);
-        if ends_in_row && entries.clone().all(|entry| entry == [0; ENTRY_BYTES] || is_intact(entry))
-        {
+        let is_undamaged = ends_in_row
+            && entries.clone().all(|entry| entry == [0; ENTRY_BYTES] || is_intact(entry));
+        if is_undamaged {
             return Ok(());
         }
 
@@ -82,9 +83,9 @@ impl HistoryFile {
     /// Reads the rows of the `hours` hours that end with that of `last`, the oldest first.
     pub(crate) fn read(&self, last: Timestamp, hours: u64) -> io::Result<Vec<HistoryRow>> {
         let Some(file) = if_found(File::open(&self.path))? else { return Ok(Vec::new()) };
-        let next = last.0 / HOUR_MS + 1;
-        let first = next.saturating_sub(hours.min(HOURS_KEPT));
-        Ok((first..next).filter_map(|hour| read_row(&file, hour)).collect())
+        let end_hour = last.0 / HOUR_MS + 1;
+        let first_hour = end_hour.saturating_sub(hours.min(HOURS_KEPT));
+        Ok((first_hour..end_hour).filter_map(|hour| read_row(&file, hour)).collect())
     }
 }
 

@@ -1,8 +1,8 @@
 //! Reads the text files that an owner has stored, such as keys and the configuration.
 //!
-//! Release 0.8.0 takes more than [`hypernode_http::text::decode`] does, and a board that updates by
-//! itself must still start. So such files are converted here, each time that they are read. They
-//! are not rewritten, since they may belong to root, or lie on a disk that is read-only.
+//! Release 0.8.0 accepted more encodings than [`hypernode_http::text::decode`] does, and a board
+//! that updates by itself must still start. So such files are converted here, each time that they
+//! are read. They are not rewritten, since they may belong to root, or lie on a read-only disk.
 
 use encoding_rs::{UTF_8, UTF_16BE, UTF_16LE};
 

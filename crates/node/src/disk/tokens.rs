@@ -36,8 +36,8 @@ pub const LINK_NAME_PREFIX: &str = "page-";
 /// The most logins that work at once. A further one revokes the oldest.
 const LOGINS_MAX: usize = 16;
 
-/// The logins that the disk has refused, with their data directories, the oldest first. They work in
-/// this process until it ends. There are at most [`LOGINS_MAX`].
+/// The logins that could not be written to disk, with their data directories, the oldest first.
+/// They work in this process until it ends. There are at most [`LOGINS_MAX`].
 static UNSAVED_LOGINS: Mutex<Vec<(PathBuf, Stored)>> = Mutex::new(Vec::new());
 
 /// The file of a node's tokens.
@@ -146,7 +146,7 @@ impl TokenFile {
             given.parse().map_err(|_| TokenError::BadHash)?
         };
 
-        // The same token may be given again, at another time.
+        // Giving the same token again is no error, even if its time of creation differs.
         if let Some(known) = self.find(hash)?
             && (Token { created: token.created, ..known }) == token
         {
@@ -210,8 +210,8 @@ impl TokenFile {
             if numbers.len() >= LOGINS_MAX {
                 all.retain(|stored| stored.login_number() != Some(numbers[0]));
             }
-            let next = numbers.iter().max().map_or(1, |last| u64::from(*last) + 1);
-            let name = format!("{LOGIN_NAME_PREFIX}{next}");
+            let number = numbers.iter().max().map_or(1, |highest| u64::from(*highest) + 1);
+            let name = format!("{LOGIN_NAME_PREFIX}{number}");
             self.push(all, Token { name, write: true, write_data: false, created })
         })
     }
@@ -246,6 +246,7 @@ impl TokenFile {
         })
     }
 
+    /// Draws a secret for `token`, adds the token to `all`, and returns the secret.
     fn push(&self, all: &mut Vec<Stored>, token: Token) -> Result<String, TokenError> {
         let bytes = random::bytes::<SECRET_BYTES>()
             .map_err(|error| self.io_error(io::Error::other(error.to_string())))?;

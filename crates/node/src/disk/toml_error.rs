@@ -1,4 +1,5 @@
-//! The errors of the `toml` crate with their line, and without the value, which may be a password.
+//! Describes errors of the `toml` crate: with their line, but without the offending value, which
+//! may be a password.
 
 /// The most characters of a message, which may hold a key of any length.
 const MESSAGE_CHARS_MAX: usize = 300;

@@ -1,5 +1,5 @@
-//! What the updater has found in its last run. It runs as root, and leaves this where the node can
-//! read it and cannot write it. The updater itself never reads it.
+//! What the updater has found in its last run. The updater runs as root, and writes this file where
+//! the node can read it but not change it. The updater itself never reads the file.
 
 use std::io;
 use std::os::unix::fs::MetadataExt;

@@ -1,11 +1,12 @@
-//! The database as a second process reads it, also while the node writes.
+//! Lets a second process read the database, also while the node writes to it.
 //!
-//! It holds a shared lock on the file. By that the node knows to leave LMDB's table of readers
-//! alone. It reads the journal anew for each transaction, and so sees all that the node has stored.
+//! The reader holds a shared lock on the data file, which tells the node not to clear LMDB's table
+//! of readers. It reads the journal anew for each transaction, and so sees all that the node has
+//! stored.
 //!
-//! As long as it reads, LMDB cannot reuse free pages, so the node pauses pruning. The node may also
-//! commit and overwrite the journal during a replay. So the reader then checks that its transaction
-//! is still the newest, and otherwise starts again.
+//! While the reader is in a transaction, LMDB cannot reuse free pages, so the node pauses pruning.
+//! The node may also commit and overwrite the journal while the reader replays it. So after the
+//! replay the reader checks that its transaction is still the newest, and otherwise starts again.
 
 use std::borrow::Cow;
 use std::fs::File;

@@ -1,4 +1,7 @@
 //! How large the database is, and how much larger it can get.
+//!
+//! Two things limit it: the disk, and the size of LMDB's memory map. The last part of each is the
+//! *reserve*, in which the node begins to refuse records.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -78,8 +81,8 @@ impl DiskUsage {
         }
     }
 
-    /// How much of the reserve is used. To get back from the state `before` takes an eighth more
-    /// room, so that it does not flap.
+    /// How much of the reserve is used. Leaving the level `before` for a better one takes an extra
+    /// eighth of the reserve, so that the state does not flap.
     pub(crate) fn reserve_state(&self, before: DiskReserve) -> DiskReserve {
         for (level, eighths) in [(DiskReserve::HalfUsed, 4), (DiskReserve::InUse, 8)] {
             let margin = u64::from(before >= level);
@@ -92,9 +95,10 @@ impl DiskUsage {
 
     /// Whether space is exhausted, and the database is large enough to be a cause of that.
     pub(crate) fn is_outgrown(&self) -> bool {
-        let least = reserve_bytes(self.disk_bytes.min(self.map_max_bytes)) / 4;
+        let significant_bytes = reserve_bytes(self.disk_bytes.min(self.map_max_bytes)) / 4;
         let (available, _) = self.available_bytes();
-        self.disk_pressure() == DiskPressure::Exhausted && self.used_bytes > available.max(least)
+        self.disk_pressure() == DiskPressure::Exhausted
+            && self.used_bytes > available.max(significant_bytes)
     }
 
     /// Whether the disk or the map has less room than this many eighths of its reserve.

@@ -126,7 +126,8 @@ impl<'a> PageWalk<'a> {
 
         for page in lists.into_iter().flatten() {
             let is_meta_page = page < 2;
-            if is_meta_page || page > self.meta.last_page || !self.mark_visited(page) {
+            let is_unused = !is_meta_page && page <= self.meta.last_page && self.mark_visited(page);
+            if !is_unused {
                 flaws.add(NAME, None, format!("page {page} is free, and in use"));
             }
             self.free_page_count += 1;
@@ -159,8 +160,9 @@ impl<'a> PageWalk<'a> {
             entries: 0,
         };
 
-        let before = flaws.count;
-        if root.is_too_deep() || (root.depth == 0) != root.is_empty() {
+        let flaws_before = flaws.count;
+        let is_depth_consistent = (root.depth == 0) == root.is_empty();
+        if root.is_too_deep() || !is_depth_consistent {
             flaws.add(name, None, format!("a depth of {} is wrong", root.depth));
         } else if !root.is_empty() {
             let bounds = KeyRange { low: None, high: None };
@@ -169,7 +171,7 @@ impl<'a> PageWalk<'a> {
 
         let found = [tree.branch_pages, tree.leaf_pages, tree.overflow_pages, tree.entries];
         let named = [root.branch_pages, root.leaf_pages, root.overflow_pages, root.entries];
-        if flaws.count == before && found != named {
+        if flaws.count == flaws_before && found != named {
             let why = format!(
                 "branches, leaves, pages of long values and entries: {named:?} by the metadata, {found:?} found"
             );

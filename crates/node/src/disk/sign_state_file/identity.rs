@@ -88,11 +88,11 @@ fn inode_generation(file: &File) -> Option<u64> {
     let mut buffer = CLongBuffer([0; 2]);
     // SAFETY: this operation writes a `long`, or, on most file systems, only an `int`, to where the
     // pointer says. There is room for either, it is aligned, and it is initialised.
-    let asked =
+    let result =
         unsafe { ioctl(file, Updater::<INODE_GENERATION_IOCTL, CLongBuffer>::new(&mut buffer)) };
-    asked.ok()?;
+    result.ok()?;
     let CLongBuffer([first, second]) = buffer;
-    let generation = u64::from(second) << 32 | u64::from(first);
+    let generation = (u64::from(second) << 32) | u64::from(first);
     (generation != 0).then_some(generation)
 }
 

@@ -1,8 +1,9 @@
 //! The last line of a small file: 64 bits of its hash, with a space for 0 and a tab for 1.
 //!
-//! Any parser must still read the file, and JSON has no comments. A key for the checksum would not
-//! fit into a list, and a program that knows nothing of it would keep it when it rewrites the file.
-//! Every parser skips blanks, and no writer keeps them.
+//! Any parser must still read the file, and JSON has no comments. A field for the checksum would
+//! not work in a file that is a list, and a program that knows nothing of it would keep the stale
+//! field when it rewrites the file. Blanks avoid both: every parser skips them, and no writer keeps
+//! them.
 
 use hypernode_core::types::hash::hash;
 

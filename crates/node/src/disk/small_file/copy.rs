@@ -66,7 +66,8 @@ impl SecondCopy {
     }
 }
 
-/// The numbers of inodes are used again, so the time of creation is added where it is known.
+/// A text that identifies a file: its inode number and, since such numbers are reused, its time of
+/// creation where that is known.
 pub fn identify(file: &Metadata) -> String {
     let created = file.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
     format!("{} {}", file.ino(), created.unwrap_or_default().as_nanos())
