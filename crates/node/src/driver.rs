@@ -1,8 +1,8 @@
 //! The loop of a running node: one thread, one input at a time, then all that follows from it.
 //!
-//! Inputs are what the operator asks by a signal, messages that clients submit, the core's own
-//! wake-ups, and what connections bring, in this order: no peer can keep an operator or the clock
-//! waiting.
+//! If several inputs are ready, they are taken in this order: the operator's signals, the
+//! submissions of clients, the core's own wake-ups, and what connections bring. So no peer can keep
+//! an operator or the clock waiting.
 //!
 //! May import: `settings`, `host`, `telemetry`, `disk`, `net`, `http`, `engine`, `health`, `memory`, `apps`.
 
@@ -176,9 +176,9 @@ pub(crate) async fn drive_node(
 ) -> Result<AfterStop, RunError> {
     let mut driver = Driver::start(&mut launch, reload, &executor, control)?;
     let has_ledger = launch.settings.ledger.is_some();
-    let unless = if has_ledger { ", unless its health says ledger_large" } else { "" };
+    let caveat = if has_ledger { ", unless its health says ledger_large" } else { "" };
     log::info!(
-        "even a flood from peers cannot make it use more than {} MiB of memory{unless}",
+        "even a flood from peers cannot make it use more than {} MiB of memory{caveat}",
         launch.bounds.bytes() >> 20
     );
 
@@ -196,11 +196,11 @@ pub(crate) async fn drive_node(
     service.change.offers_repair.set(launch.offers_repair);
     let changing = executor.spawn(async move { node_change::work(&service).await });
 
-    let why = driver.run_until_stopped().await;
+    let result = driver.run_until_stopped().await;
     changing.cancel().await;
     driver.api.service.change.files.take();
 
-    match &why {
+    match &result {
         Ok(cause) => log::info!("stopping: {}", cause.describe()),
         Err(RunError::Stopped(StopReason::KeyElsewhere)) => {
             log::error!("stopping: this key signs elsewhere");
@@ -208,17 +208,18 @@ pub(crate) async fn drive_node(
         Err(error) => log::error!("stopping: {error}"),
     }
 
-    let after = match why {
+    let after = match result {
         Ok(StopCause::Restart | StopCause::Repair) => AfterStop::Restart,
         Ok(StopCause::Asked(_)) | Err(_) => AfterStop::Exit,
     };
-    let may_serve_repairs = why.is_err() && launch.offers_repair;
+    let may_serve_repairs = result.is_err() && launch.offers_repair;
     if after == AfterStop::Exit && !may_serve_repairs {
-        // After this, systemd would kill the process that replaces us, or serves the repairs.
+        // Announce only a real exit. After this message, systemd would kill a process that
+        // replaces us or serves the repairs.
         driver.service_manager.stopping();
     }
     driver.stop().await;
-    why.map(|_| after)
+    result.map(|_| after)
 }
 
 struct Driver {
@@ -244,8 +245,8 @@ struct Driver {
     /// The inputs handled since the loop last yielded. Invariant: below `INPUTS_PER_YIELD_MAX` at
     /// the start of each iteration.
     inputs_since_yield: u32,
-    /// Whether a seal of a coin's network has come since the last tick. Other networks may have
-    /// hundreds a second, which need the same memory again.
+    /// Whether a seal of a coin's network has come since the last tick. Other networks release no
+    /// memory, since they may have hundreds of seals a second, and would need it again at once.
     has_memory_to_release: bool,
     /// Set when the core has asked for the process to stop.
     stop_reason: Option<StopReason>,
@@ -372,7 +373,7 @@ impl Driver {
         log_start(settings, &public_key);
         let ledger_poller = watch_ledger(settings);
         engine.borrow_mut().ledger_path =
-            ledger_poller.as_ref().map(|watch| watch.path().to_owned());
+            ledger_poller.as_ref().map(|poller| poller.path().to_owned());
 
         Ok(Driver {
             clock,
@@ -487,9 +488,9 @@ impl Driver {
 
     async fn next_input(&mut self) -> LoopEvent {
         let now = self.clock.now().mono;
-        let wake_at = self.engine.borrow().next_wake();
-        let others = [self.service_manager.next_watchdog_ping(), self.safeguards.next_wake()];
-        let wake_at = others.into_iter().flatten().fold(wake_at, Ord::min);
+        let core_wake_at = self.engine.borrow().next_wake();
+        let other_wakes = [self.service_manager.next_watchdog_ping(), self.safeguards.next_wake()];
+        let wake_at = other_wakes.into_iter().flatten().fold(core_wake_at, Ord::min);
         let wait = Duration::from_millis(wake_at.since(now));
 
         // Network input may go first if no wake-up is due, or if the last input was a wake-up.
@@ -504,7 +505,7 @@ impl Driver {
             }
         }
 
-        // The ledger comes last below, so a node that is never idle would never read it.
+        // Below, the ledger has the lowest priority, so a node that is never idle would never read it.
         if self.ledger_poller.as_ref().is_some_and(LedgerPoller::is_overdue) {
             return LoopEvent::Ledger;
         }
@@ -529,7 +530,7 @@ impl Driver {
         };
         let ledger = async {
             match &self.ledger_poller {
-                Some(watch) => watch.wait().await,
+                Some(poller) => poller.wait().await,
                 None => smol::future::pending().await,
             }
             LoopEvent::Ledger
@@ -595,7 +596,8 @@ impl Driver {
 
         let mut received = None;
         if let Input::Received { peer, message, .. } = &input {
-            self.api.record_traffic(*peer, message, false);
+            let is_sent = false;
+            self.api.record_traffic(*peer, message, is_sent);
             received = Some((*peer, Rc::clone(message)));
         }
 
@@ -666,8 +668,9 @@ impl Driver {
     fn perform(&mut self, output: Output) {
         match output {
             Output::Send { peers, message } => {
+                let is_sent = true;
                 for peer in &peers {
-                    self.api.record_traffic(*peer, &message, true);
+                    self.api.record_traffic(*peer, &message, is_sent);
                 }
                 self.tcp.send(&peers, &message);
                 if is_latency_critical(&message) {
@@ -729,10 +732,10 @@ impl Driver {
         self.handle_input(Input::Stopping);
 
         let Driver { clock, engine, mut tcp, api, apps, ledger_poller, .. } = self;
-        if let Some(watch) = &ledger_poller
+        if let Some(poller) = &ledger_poller
             && let Ok(node) = engine.borrow().node()
         {
-            watch.keep_summary(node.ledger());
+            poller.keep_summary(node.ledger());
         }
 
         if api.service.change.is_starting_over.get() {
@@ -777,7 +780,8 @@ fn discovery_options(settings: &Settings) -> DiscoveryOptions {
     }
 }
 
-fn watch_ledger(Settings { ledger, network, data_dir, .. }: &Settings) -> Option<LedgerPoller> {
+fn watch_ledger(settings: &Settings) -> Option<LedgerPoller> {
+    let Settings { ledger, network, data_dir, .. } = settings;
     if network.source != Source::Ledger {
         return None;
     }

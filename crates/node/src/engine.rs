@@ -110,7 +110,7 @@ pub struct Engine {
     disk_monitor: DiskMonitor,
     recorder: Option<Recorder>,
     trace: MessageTrace,
-    /// The seat of the last core whose storage has failed.
+    /// What a backup needs to know, saved from the last core whose storage has failed.
     last_backup_facts: Option<BackupFacts>,
     /// The network that was in force for that core.
     last_network: Option<Rc<Network>>,
@@ -238,21 +238,22 @@ impl Engine {
             return self.step_core(now, input, requests);
         };
 
+        // A queued input goes first. The recursion handles any further ones, and then `input`.
         let mut first = self.step_core(now, queued, Vec::new());
         if first.is_lost || first.stop.is_some() {
             return first;
         }
 
-        let second = self.step(now, input, requests);
-        first.outward.extend(second.outward);
-        if second.is_lost {
+        let rest = self.step(now, input, requests);
+        first.outward.extend(rest.outward);
+        if rest.is_lost {
             StepOutcome::core_failed()
         } else {
-            StepOutcome { stop: second.stop, ..first }
+            StepOutcome { stop: rest.stop, ..first }
         }
     }
 
-    /// Inputs wait while the core is down.
+    /// Takes the next input that waits for the core. While the core is down, all of them stay queued.
     fn next_queued_input(&mut self) -> Option<Input> {
         if self.node().is_err() {
             return None;
@@ -305,8 +306,9 @@ impl Engine {
         }
     }
 
-    /// Call this before `apply_settings`. The core is then given the registration again even if
-    /// that is the same, and so asks its readers more often while the holder waits for them.
+    /// Sets the change that the holder has begun. Call this before `apply_settings`. After a new
+    /// goal, the core is given the registration again even if that is unchanged, and so asks its
+    /// readers more often while the holder waits for them.
     pub(crate) fn set_change(&mut self, goal: Option<ChangeGoal>) {
         if goal != self.change {
             self.inputs.unset(&Input::Registration(IntendedRegistration::default()));
@@ -350,7 +352,8 @@ impl Engine {
             recorder.record_input(now, &input, &requests);
             // A replay has no secret key. So from here until the end of the step, the verifier
             // collects what the key computes.
-            self.verifier.take_key_results(true);
+            let keeps_collecting = true;
+            self.verifier.take_key_results(keeps_collecting);
         }
 
         let network_before = Rc::clone(node.network());
@@ -360,7 +363,8 @@ impl Engine {
             Some(recorder) => {
                 let recording_db = RecordingView::new(&db);
                 let outputs = node.step(now, input, requests, &recording_db);
-                let results = self.verifier.take_key_results(false);
+                let keeps_collecting = false;
+                let results = self.verifier.take_key_results(keeps_collecting);
                 // A replay would not repeat a failed read, and so would get other outputs.
                 if !db.has_failed() {
                     recorder.record_outcome(results, recording_db, &outputs);
@@ -501,7 +505,7 @@ impl Engine {
         Ok(self.complete_status(self.node()?.status(now), now))
     }
 
-    /// The node's health, and the facts behind it. There are none while its storage has failed.
+    /// The node's health, and the facts behind it. There are no facts while its storage has failed.
     pub(crate) fn judge(&self, now: Now) -> (Verdict, Option<Facts>) {
         let node = match self.node() {
             Ok(node) => node,
@@ -759,11 +763,11 @@ impl StepOutcome {
     }
 }
 
-fn log_network_change(before: &Network, now: &Network) {
-    if now.list_number() > before.list_number() {
-        log::info!("this node follows trust list {}", now.list_number());
+fn log_network_change(before: &Network, after: &Network) {
+    if after.list_number() > before.list_number() {
+        log::info!("this node follows trust list {}", after.list_number());
     }
-    if now.checkpoints.len() > before.checkpoints.len() {
+    if after.checkpoints.len() > before.checkpoints.len() {
         log::warn!("the restart keys have named new voters, and this node follows them");
     }
 }
@@ -786,7 +790,7 @@ fn open_node(
     seed: Hash,
     recorder: &mut Option<Recorder>,
 ) -> Result<Node, EngineError> {
-    let seen = parts.store.mirrored_sign_state().map_err(EngineError::Store)?.unwrap_or_default();
+    let mirror = parts.store.mirrored_sign_state().map_err(EngineError::Store)?.unwrap_or_default();
 
     let setup = Setup {
         network: Rc::clone(&parts.network),
@@ -794,7 +798,7 @@ fn open_node(
         seed,
         built: parts.built,
         signed: parts.guard.state(),
-        seen: sign_state_mirror::decode(&seen, parts.key.public()),
+        seen: sign_state_mirror::decode(&mirror, parts.key.public()),
         verifier: verifier.clone(),
         limits: parts.limits,
         listen: parts.listen,

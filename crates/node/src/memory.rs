@@ -19,8 +19,9 @@ use super::net::{connection, connection_limits, tcp};
 use crate::settings::memory::MIB;
 pub use crate::settings::memory::{Bounds, MemoryClass};
 
-/// Up to nine readers send a registry at once, and eight are kept. The largest has half a MiB.
-/// A node that has a registry from its own ledger does not fetch it.
+/// The memory for registries that are fetched from readers. Up to nine readers send one at once,
+/// eight are kept, and the largest has half a MiB. A node with its own ledger fetches none, so this
+/// shares its budget with the ledger.
 const READINGS_BYTES: u64 = 9 * MIB;
 
 impl Bounds {
@@ -29,11 +30,12 @@ impl Bounds {
         let limits = &self.limits;
         let connections =
             to_u64(limits.accepted + limits.observers + limits.greeting) + u64::from(self.dialled);
-        let brief = to_u64(connection_limits::MEMORY_BYTES + tcp::CLOSING_BYTES + tcp::RELAY_BYTES);
+        let short_lived_bytes =
+            to_u64(connection_limits::MEMORY_BYTES + tcp::CLOSING_BYTES + tcp::RELAY_BYTES);
         // The 400 bytes are for a message's entries in the mempool's four maps.
         let mempool = 2 * limits.message_bytes + limits.messages * 400;
         [
-            ("connections", connections * to_u64(connection::CONNECTION_BYTES) + brief),
+            ("connections", connections * to_u64(connection::CONNECTION_BYTES) + short_lived_bytes),
             ("queues to peers", to_u64(self.sending_bytes)),
             ("answers with bodies", to_u64(limits.asked * tcp::ANSWER_BYTES)),
             ("messages for the core", to_u64(tcp::CONNECTION_EVENTS_BYTES + WAITING_FRAMES_BYTES)),

@@ -28,8 +28,8 @@ pub(super) fn may_lack_members(store: &Store, signed: &SignState) -> bool {
     signed.protection != ProtectionState::Proven || vote.index > seal.checkpoint().index + 1
 }
 
-/// Gives a new database its usual mirror before the next signature, since the sign state may be
-/// lost while only a part of the chain is fetched.
+/// Mirrors the sign state into a database that has no mirror yet. This cannot wait for the next
+/// signature, since the sign state may be lost while only a part of the chain is fetched.
 pub(super) fn mirror_into_new_database(
     store: &mut Store,
     key: PublicKey,

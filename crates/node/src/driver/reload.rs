@@ -40,10 +40,10 @@ impl Driver {
 
     fn apply_config(&mut self, fresh: ReloadedConfig) {
         let now = self.clock.now();
-        let ReloadedConfig { network, log, later } = fresh;
-        logging::set_level(log);
+        let ReloadedConfig { network, log: level, later: keys_needing_restart } = fresh;
+        logging::set_level(level);
         let log = LogLevels::current();
-        for key in later {
+        for key in keys_needing_restart {
             log::warn!("{key} has changed: it counts from the next start");
         }
 

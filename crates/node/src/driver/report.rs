@@ -75,7 +75,8 @@ impl Driver {
             log::info!(target: STATUS_REPORT_TARGET, "status: {}: {}", reason.code, reason.text);
         }
         let tasks = self.tasks.reports().into_iter().filter_map(|report| report.describe());
-        for line in facts.iter().flat_map(|facts| report_lines(&facts.status)).chain(tasks) {
+        let status_lines = facts.iter().flat_map(|facts| report_lines(&facts.status));
+        for line in status_lines.chain(tasks) {
             log::info!(target: STATUS_REPORT_TARGET, "status: {line}");
         }
     }

@@ -17,7 +17,7 @@ use crate::engine::Engine;
 use crate::host::idle_pace::IdlePace;
 use crate::settings::Settings;
 
-/// A process that is killed later than this has at least started.
+/// A process that is killed after this time does not count as having died at its start.
 const STARTED_AT: Monotonic = Monotonic(1_000);
 /// After a start, the hosts are saved once the node has had this long to find its peers.
 const FIRST_HOSTS_MS: u64 = 60_000;
@@ -85,18 +85,18 @@ impl Safeguards {
             }
         }
 
-        let is_due = now >= self.next_check_at;
+        let is_check_due = now >= self.next_check_at;
         if let Ok(node) = engine.node() {
             let numbers = (node.network().list_number(), node.newest_seal().index);
             let is_first_seal = !self.recovery_state.has_had_chain() && node.sealed_height().0 > 0;
             let has_changed = numbers != self.checked;
             self.checked = numbers;
-            if (has_changed || is_first_seal) && !is_due {
+            if (has_changed || is_first_seal) && !is_check_due {
                 self.note_chain(node);
                 self.save_recovery_state();
             }
         }
-        if !is_due {
+        if !is_check_due {
             return false;
         }
 

@@ -42,11 +42,14 @@ impl Driver {
     /// Reads the next part of the PoW ledger and passes it to the core.
     pub(super) fn poll_ledger(&mut self) {
         let engine = self.engine.borrow();
-        let Some(watch) = &mut self.ledger_poller else { return };
+        let Some(poller) = &mut self.ledger_poller else { return };
         // While the database is down there is no core, so skip this poll.
-        let Ok(node) = engine.node() else { return watch.rest() };
-        let event = watch.look(node.ledger());
+        let Ok(node) = engine.node() else {
+            poller.rest();
+            return;
+        };
+        let input = poller.look(node.ledger());
         drop(engine);
-        self.handle_input(event);
+        self.handle_input(input);
     }
 }

@@ -1,5 +1,5 @@
-//! What the engine does for finding members after a new address (`docs/protocol.md` §26). The
-//! secret key stays in here.
+//! The operations with the node's secret key that members need to find each other after an address
+//! has changed (`docs/protocol.md` §26). They are here so that the key stays in the engine.
 
 use hypernode_core::types::clock::Now;
 use hypernode_core::types::hash::Hash;

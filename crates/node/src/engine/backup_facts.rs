@@ -48,7 +48,7 @@ impl BackupFacts {
     }
 
     /// The newest seal of a failing node may be neither saved nor sent. A restored board would wait
-    /// for it in vain, so this names the one before.
+    /// for it in vain, so the facts name the previous seal.
     pub(super) fn of_failing(node: &Node) -> BackupFacts {
         BackupFacts { seal: node.newest_seal().index.previous(), ..BackupFacts::of(node) }
     }

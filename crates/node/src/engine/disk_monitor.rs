@@ -33,7 +33,8 @@ use crate::host::ticker::period_end;
 
 /// The time between two measurements once the disk is filling up.
 const MEASURE_INTERVAL_MS: u64 = 5_000;
-/// The same while space is short. The core then needs to know soon what pruning has freed.
+/// The time between two measurements while space is short. The core then needs to know soon what
+/// pruning has freed.
 const SHORT_MEASURE_INTERVAL_MS: u64 = 500;
 /// A database that grows by this much between two measurements is being fetched, and is measured
 /// again soon.
@@ -242,7 +243,8 @@ fn hours_until_full(room_bytes: u64, bytes_per_day: Option<u64>) -> Option<u64> 
     room_bytes.saturating_mul(24).checked_div(bytes_per_day?)
 }
 
-/// Keeps the blocks of the last `needed_ms`, unless the owner has chosen.
+/// Extends the `usual` retention to the blocks of the last `needed_ms`, unless the owner has set
+/// `keep` to something else than `"auto"`.
 fn spare_unpaid_rounds(usual: Retention, needed_ms: Option<u64>) -> Retention {
     let Some(needed_ms) = needed_ms else { return usual };
     if usual.keep != Keep::Auto {

@@ -8,7 +8,7 @@ use std::mem::discriminant;
 
 use hypernode_core::contract::event::Input;
 
-/// A queue with at most one input about each subject, which is its bound.
+/// A queue that holds at most one input about each subject, which limits its length.
 #[derive(Default)]
 pub(super) struct InputQueue {
     waiting: VecDeque<Input>,
@@ -43,7 +43,8 @@ impl InputQueue {
         self.waiting.retain(|waiting| !is_same_subject(waiting, kind));
     }
 
-    /// Puts what a new core must know in front. The number of our last record has to be first.
+    /// Queues what a new core must know ahead of all other inputs: first the number of our last
+    /// record, and then the settings.
     pub(super) fn start_over(&mut self, last_record: u64) {
         let number = (last_record > 0).then_some(Input::LastRecordNumber(last_record));
         for input in self.settings.iter().cloned().chain(number) {

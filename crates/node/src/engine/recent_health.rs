@@ -1,7 +1,8 @@
-//! The node's health for those who ask all day: the status line and the hourly history.
+//! Caches the node's health for the status line and the hourly history, which ask for it all day.
 //!
-//! They ask 18 times a minute, which would be a large part of what a coin's idle board does. So a
-//! large network's verdict is used again for a while, until a block comes. Clients always get a new one.
+//! They ask 18 times a minute, and judging each time would be a large part of the work of an idle
+//! board on a coin's network. So on a large network a verdict is reused for a while, or until a block
+//! comes. Clients always get a fresh verdict.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -12,7 +13,8 @@ use hypernode_core::types::clock::{Height, Monotonic, Now};
 
 use super::Engine;
 
-/// For each so many members, a verdict is used for this much longer, up to a slot of the main network.
+/// A verdict may be reused for `AGE_MS_PER_STEP` for every `MEMBERS_PER_STEP` members, but at most
+/// for `AGE_MS_MAX`, which is a slot of the main network.
 const MEMBERS_PER_STEP: u64 = 60;
 const AGE_MS_PER_STEP: u64 = 7_500;
 const AGE_MS_MAX: u64 = 180_000;

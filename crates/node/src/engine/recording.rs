@@ -1,8 +1,9 @@
 //! The files of a recording: all that the core is given, and a digest of each output
 //! (`docs/operate/status.md`).
 //!
-//! Each start of the process has a file. After its first line come entries: a length, a checksum,
-//! and postcard. Rare values are JSON within that, whose names let a newer program read them.
+//! Each start of the process has a file. After its first line come entries: a length, checksums,
+//! and a body in postcard. Rare values are JSON within the body, because JSON's field names let a
+//! newer program read them.
 //!
 //! In place of the key, a recording has the node's signatures, and its secret numbers for the next
 //! two draws. After a power cut, the last half minute may be missing. A replay holds the database

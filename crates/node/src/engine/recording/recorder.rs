@@ -1,4 +1,4 @@
-//! Writes a recording. Whatever goes wrong ends the recording, and never the node.
+//! Writes a recording. An error stops the recording, but never the node.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -78,7 +78,8 @@ impl Recorder {
     /// approximate size of the database.
     pub(crate) fn record_open(&mut self, now: Now, setup: &Setup, db: &dyn DbView, bytes: u64) {
         if bytes > self.bytes_max {
-            return self.stop_recording("the database alone is larger than --record-limit");
+            self.stop_recording("the database alone is larger than --record-limit");
+            return;
         }
 
         self.delete_on_drop = None;
@@ -132,11 +133,11 @@ impl Recorder {
     pub(crate) fn record_outcome(
         &mut self,
         results: Vec<KeyResult>,
-        reader: RecordingView<'_>,
+        db: RecordingView<'_>,
         outputs: &[Output],
     ) {
         let digests = outputs.iter().filter_map(digest).collect();
-        self.write(&Entry::Outcome(results, reader.snapshot_parts.into_inner(), digests));
+        self.write(&Entry::Outcome(results, db.snapshot_parts.into_inner(), digests));
     }
 
     fn write(&mut self, entry: &Entry) {

@@ -81,9 +81,9 @@ impl Replay {
         path: &Path,
         mut should_continue: impl FnMut(u64, Timestamp) -> bool,
     ) -> Result<(), ReplayError> {
-        let all =
+        let files =
             if path.is_dir() { list_recording_files(path) } else { Ok(vec![(0, path.to_owned())]) };
-        for (_, file) in all.map_err(|error| ReplayError(path.to_owned(), error))? {
+        for (_, file) in files.map_err(|error| ReplayError(path.to_owned(), error))? {
             let goes_on = self
                 .run_file(&file, &mut should_continue)
                 .map_err(|error| ReplayError(file, error))?;
@@ -107,17 +107,18 @@ impl Replay {
     ) -> io::Result<bool> {
         let mut file = BufReader::new(File::open(path)?);
         // A file that ends within its first line passes, as a recording without entries.
-        if !FIRST_LINE.starts_with(&read_up_to(&mut file, FIRST_LINE.len() as u64)?) {
+        let first_line = read_up_to(&mut file, FIRST_LINE.len() as u64)?;
+        if !FIRST_LINE.starts_with(&first_line) {
             return Err(corruption_error("it is not a recording, or one of a newer format"));
         }
 
         self.verifier = None;
         let mut is_cut_off = false;
         // We read one entry ahead, because an event needs the outcome that follows it.
-        let mut next = read_entry(&mut file, &mut is_cut_off)?;
+        let mut next_entry = read_entry(&mut file, &mut is_cut_off)?;
         loop {
-            let current = next;
-            next = read_entry(&mut file, &mut is_cut_off)?;
+            let current = next_entry;
+            next_entry = read_entry(&mut file, &mut is_cut_off)?;
             let Some(entry) = current else { break };
 
             match entry {
@@ -128,24 +129,22 @@ impl Replay {
                         .ok_or_else(|| corruption_error("it has a table of a newer program"))?;
                     self.disk.tables.entry(table).or_default().insert(key, value);
                 }
-                Entry::Open(now, _)
-                    if self.core_starts > 0 && !should_continue(self.events + 1, now.wall) =>
-                {
-                    return Ok(false);
-                }
                 Entry::Open(now, start) => {
-                    self.open_core(now, serde_json::from_slice(start.as_bytes())?)?
+                    if self.core_starts > 0 && !should_continue(self.events + 1, now.wall) {
+                        return Ok(false);
+                    }
+                    self.open_core(now, serde_json::from_slice(start.as_bytes())?)?;
                 }
                 Entry::Retention(retention, is_paused) => {
                     if let Some((node, _)) = &mut self.node {
                         node.set_retention(retention, is_paused);
                     }
                 }
-                Entry::Event(now, ..) if !should_continue(self.events + 1, now.wall) => {
-                    return Ok(false);
-                }
                 Entry::Event(now, input, requests) => {
-                    self.replay_input(now, &input, &requests, next.as_mut())?;
+                    if !should_continue(self.events + 1, now.wall) {
+                        return Ok(false);
+                    }
+                    self.replay_input(now, &input, &requests, next_entry.as_mut())?;
                 }
                 // It was used together with the event before it.
                 Entry::Outcome(..) => {}
@@ -190,19 +189,19 @@ impl Replay {
         Ok(())
     }
 
-    /// Gives the core one input. If the `next` entry is its outcome, compares the outputs with it.
+    /// Gives the core one input. If `next_entry` is its outcome, compares the outputs with it.
     fn replay_input(
         &mut self,
         now: Now,
         input: &RecordedInput,
         requests: &str,
-        next: Option<&mut Entry>,
+        next_entry: Option<&mut Entry>,
     ) -> io::Result<()> {
         let (Some((node, last_now)), Some(verifier)) = (&mut self.node, &self.verifier) else {
             return Err(corruption_error("this program cannot open its database"));
         };
 
-        let recorded = if let Some(Entry::Outcome(results, parts, digests)) = next {
+        let recorded = if let Some(Entry::Outcome(results, parts, digests)) = next_entry {
             verifier.play_key_results(results);
             self.disk.snapshot_parts.replace(std::mem::take(parts).into());
             Some(digests)
@@ -226,11 +225,12 @@ impl Replay {
             && *recorded != replayed
         {
             let input = format!("{:?} {requests}", decode(input)?);
+            let equal_outputs = recorded.iter().zip(&replayed).take_while(|(a, b)| a == b).count();
             self.difference = Some(Difference {
                 event: self.events,
                 at: now.wall,
                 input: input.trim_end_matches(" []").chars().take(SHOWN_EVENT_CHARS_MAX).collect(),
-                output: 1 + recorded.iter().zip(&replayed).take_while(|(a, b)| a == b).count(),
+                output: equal_outputs + 1,
                 recorded: labels(recorded),
                 replayed: labels(&replayed),
             });
