@@ -505,7 +505,7 @@ impl Driver {
             }
         }
 
-        // Below, the ledger has the lowest priority, so a node that is never idle would never read it.
+        // Below, the ledger has the lowest priority, so a busy node would never read it.
         if self.ledger_poller.as_ref().is_some_and(LedgerPoller::is_overdue) {
             return LoopEvent::Ledger;
         }

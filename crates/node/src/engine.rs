@@ -253,7 +253,7 @@ impl Engine {
         }
     }
 
-    /// Takes the next input that waits for the core. While the core is down, all of them stay queued.
+    /// Takes the next input that waits for the core. While the core is down, inputs stay queued.
     fn next_queued_input(&mut self) -> Option<Input> {
         if self.node().is_err() {
             return None;
@@ -352,8 +352,8 @@ impl Engine {
             recorder.record_input(now, &input, &requests);
             // A replay has no secret key. So from here until the end of the step, the verifier
             // collects what the key computes.
-            let keeps_collecting = true;
-            self.verifier.take_key_results(keeps_collecting);
+            let keep_recording = true;
+            self.verifier.take_key_results(keep_recording);
         }
 
         let network_before = Rc::clone(node.network());
@@ -363,8 +363,8 @@ impl Engine {
             Some(recorder) => {
                 let recording_db = RecordingView::new(&db);
                 let outputs = node.step(now, input, requests, &recording_db);
-                let keeps_collecting = false;
-                let results = self.verifier.take_key_results(keeps_collecting);
+                let keep_recording = false;
+                let results = self.verifier.take_key_results(keep_recording);
                 // A replay would not repeat a failed read, and so would get other outputs.
                 if !db.has_failed() {
                     recorder.record_outcome(results, recording_db, &outputs);

@@ -19,8 +19,8 @@ pub enum DiskState {
 }
 
 impl DiskState {
-    /// Tries to write one page in `dir`. If the directory is missing or not ours, the disk is not to
-    /// blame, and counts as writable.
+    /// Tries to write one page in `dir`. If the directory is missing or not ours, the disk is not
+    /// to blame, and counts as writable.
     pub fn probe(dir: &Path) -> DiskState {
         let Err(error) = write_test_page(dir) else {
             return DiskState::Writable;

@@ -1,6 +1,7 @@
 //! Empty files that record what a board has repaired by itself. The date of a file says when.
 //!
-//! A repair restarts the node. Afterwards its health check finds these files, and tells the owner.
+//! The files outlast the restart that a repair may take. The node's health check finds them, and
+//! tells the owner.
 
 use std::path::{Path, PathBuf};
 

@@ -244,7 +244,7 @@ fn hours_until_full(room_bytes: u64, bytes_per_day: Option<u64>) -> Option<u64> 
 }
 
 /// Extends the `usual` retention to the blocks of the last `needed_ms`, unless the owner has set
-/// `keep` to something else than `"auto"`.
+/// `keep` to something other than `"auto"`.
 fn spare_unpaid_rounds(usual: Retention, needed_ms: Option<u64>) -> Retention {
     let Some(needed_ms) = needed_ms else { return usual };
     if usual.keep != Keep::Auto {

@@ -1,8 +1,8 @@
 //! Caches the node's health for the status line and the hourly history, which ask for it all day.
 //!
 //! They ask 18 times a minute, and judging each time would be a large part of the work of an idle
-//! board on a coin's network. So on a large network a verdict is reused for a while, or until a block
-//! comes. Clients always get a fresh verdict.
+//! board on a coin's network. So on a large network a verdict is reused for a while, or until a
+//! block comes. Clients always get a fresh verdict.
 
 use std::cell::RefCell;
 use std::rc::Rc;

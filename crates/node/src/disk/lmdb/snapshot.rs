@@ -4,7 +4,7 @@
 //! of readers. It reads the journal anew for each transaction, and so sees all that the node has
 //! stored.
 //!
-//! While the reader is in a transaction, LMDB cannot reuse free pages, so the node pauses pruning.
+//! LMDB cannot reuse free pages during a read, so the node pauses pruning while there is a reader.
 //! The node may also commit and overwrite the journal while the reader replays it. So after the
 //! replay the reader checks that its transaction is still the newest, and otherwise starts again.
 
