@@ -102,9 +102,9 @@ const FORKED_HOST: usize = 3;
 const DISCONNECTING_HOST: usize = 4;
 const FULL_CHAIN_HOST: usize = 5;
 
-/// A newcomer 10,000 blocks behind with five peers: one stalls at one byte a second, one lies about
-/// its tip, one has a valid shorter fork, one drops the connection after each range of bodies, and
-/// one is as it should be.
+/// Runs a newcomer that is 10,000 blocks behind and has five peers: one sends one byte a second,
+/// one lies about its tip, one has a valid shorter fork, one drops the connection after each range
+/// of bodies, and one serves the best chain without fault.
 ///
 /// The network has rules 1, because today's rules allow no chain this long without a seal.
 /// [`stallers`] hinders a newcomer under today's rules.
@@ -114,14 +114,21 @@ pub fn sync(seed: &str) -> Sync {
     let spec = NetworkSpec::new(6).with_kind(NetworkKind::Rules1);
     let participants = Rc::new(Participants::new(&spec, &mut rng.fork("cast")));
     let best = PrebuiltChain::default().extend(&participants, 0, 0..ROUNDS, |_, _| true);
-    let kept = best.blocks.len() - 1_000;
-    let from = best.blocks[kept].header.header.round.0 + 1;
-    let shorter = best.extend(&participants, kept, from..ROUNDS, |_, slot| slot.0 % 3 != 1);
-    let length = 3_600_000;
-    let fault =
-        Fault { kind: FaultKind::Slow, at: 0, until: length, host: STALLER, amount: 1, seed: 1 };
-    let lie = Fault { kind: FaultKind::Lie, host: LIAR, amount: 0, ..fault };
-    let plan = vec![fault, lie];
+    let shared_blocks = best.blocks.len() - 1_000;
+    let fork_round = best.blocks[shared_blocks].header.header.round.0 + 1;
+    let shorter =
+        best.extend(&participants, shared_blocks, fork_round..ROUNDS, |_, slot| slot.0 % 3 != 1);
+    let faults_end = 3_600_000;
+    let stall = Fault {
+        kind: FaultKind::Slow,
+        at: 0,
+        until: faults_end,
+        host: STALLER,
+        amount: 1,
+        seed: 1,
+    };
+    let lie = Fault { kind: FaultKind::Lie, host: LIAR, amount: 0, ..stall };
+    let plan = vec![stall, lie];
     // Start in a seal slot, so that the chain does not grow for a while.
     let seal_slot = Slot(participants.network.clock.slots);
     let start = participants.network.clock.start_of(Round(ROUNDS - 1), seal_slot);
@@ -178,7 +185,8 @@ pub fn relay(seed: &str, kind: NetworkKind, nodes: usize, rounds: u64) -> Relay 
     let mut world = World::new(participants, Vec::new(), start, rng.fork("world"));
     world.start_ledger_of_founders();
     for host in 0..nodes {
-        world.start_at(host, rng.below(5_000));
+        let start_time = rng.below(5_000);
+        world.start_at(host, start_time);
     }
     world.run_until(world.round_start_time(rounds));
     let total = Traffic::sum(&world.traffic);

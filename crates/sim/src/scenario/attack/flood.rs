@@ -1,5 +1,5 @@
-//! Members that sign twice on purpose, for many rounds, and show all the evidence at once
-//! (`docs/protocol.md` §7): it costs them nothing more than their tickets, and could keep the
+//! Members sign twice on purpose, for many rounds, and then publish all the evidence at once
+//! (`docs/protocol.md` §7). This costs them only their tickets, and the flood could keep the
 //! heartbeats of others out of the mempools and out of the blocks.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -80,7 +80,8 @@ impl Flooder {
 
 impl Script for Flooder {
     fn hides(&mut self, _: PeerId, message: &PeerMessage, _: &ScriptContext) -> bool {
-        matches!(message, PeerMessage::Want(ids) if ids.iter().any(|id| self.evidence_txs.contains_key(id)))
+        let PeerMessage::Want(ids) = message else { return false };
+        ids.iter().any(|id| self.evidence_txs.contains_key(id))
     }
 
     fn tamper(&mut self, outputs: &mut Vec<Output>, context: &ScriptContext) {

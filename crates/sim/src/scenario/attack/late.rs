@@ -1,5 +1,6 @@
-//! A block withheld until its round is sealed without it (`docs/protocol.md` §8): a seal closes its
-//! round, and whoever shows or relays such a block is not to blame.
+//! A forger withholds its block until the round is sealed without it (`docs/protocol.md` §8). The
+//! seal closes the round, so the block must stay out of the chain. Yet a peer that publishes or
+//! relays the block must not be punished.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -77,9 +78,10 @@ impl Withholder {
         if let PeerMessage::NewBlock { header, .. } = message {
             let fields = &header.header;
             let point = header.point();
-            let last = fields.slot.0 + 1 == context.view.participants.network.clock.slots;
+            let is_last_slot = fields.slot.0 + 1 == context.view.participants.network.clock.slots;
             // Skip the last round, since the run would end before the consequences show.
-            if fields.forger != self.own_key || !last || fields.round.0 + 1 == ROUNDS {
+            let is_last_round = fields.round.0 + 1 == ROUNDS;
+            if fields.forger != self.own_key || !is_last_slot || is_last_round {
                 return true;
             }
             if self.held.as_ref().is_none_or(|held| held.point != point) {
@@ -122,7 +124,7 @@ impl Script for Withholder {
     }
 
     fn tamper(&mut self, outputs: &mut Vec<Output>, context: &ScriptContext) {
-        let due = self
+        let should_publish = self
             .held
             .as_ref()
             .is_some_and(|held| self.should_publish(context, outputs, held.round));
@@ -132,7 +134,7 @@ impl Script for Withholder {
         {
             held.body = tables::body(context.view.disk, &held.point);
         }
-        if due && let Some(held) = self.held.take() {
+        if should_publish && let Some(held) = self.held.take() {
             let body = held.body.unwrap_or_default();
             self.published.borrow_mut().push((held.point, held.round, body));
             outputs.push(Output::Send { peers: context.ready.clone(), message: held.announcement });
@@ -153,10 +155,10 @@ impl Script for Withholder {
 pub fn late_block(seed: &str, kind: NetworkKind, publish_when: Moment) -> LateBlocks {
     let spec = runner::short_slot_spec(7, 7).with_kind(kind);
     let participants = runner::find_participants(seed, &spec, |_| true);
-    let last = Slot(participants.network.clock.slots - 1);
+    let last_slot = Slot(participants.network.clock.slots - 1);
     let plan = participants.round_plan_from_genesis(Round(0));
     let attacker = (0..spec.nodes)
-        .find(|host| plan.juror(last) == Some(&participants.address(*host)))
+        .find(|host| plan.juror(last_slot) == Some(&participants.address(*host)))
         .expect("every slot has a juror");
     let (mut world, notes) = runner::observed_world(seed, participants.clone(), 0);
     let shown = PublishedBlocks::default();

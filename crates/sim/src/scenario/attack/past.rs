@@ -78,7 +78,10 @@ impl FalseSealServer {
         let (peer, PeerMessage::WantSeals { request, after }) = context.received? else {
             return None;
         };
-        (context.view.time >= self.starts_at).then_some((peer, *request, *after))
+        if context.view.time < self.starts_at {
+            return None;
+        }
+        Some((peer, *request, *after))
     }
 }
 
@@ -101,8 +104,8 @@ impl Script for FalseSealServer {
         }
         if let Some((peer, request, after)) = self.seal_request(context) {
             // A peer with newer seals gets the old ones too, since the attacker has no others.
-            let skipped =
-                usize::try_from(if after.0 < FORGED_SEALS { after.0 } else { 0 }).unwrap_or(0);
+            let skipped = if after.0 < FORGED_SEALS { after.0 } else { 0 };
+            let skipped = usize::try_from(skipped).unwrap_or(0);
             let seals = self.seals[skipped..].to_vec();
             let (all, newcomer) = self.answers_total_and_newcomer.get();
             let is_newcomer = context.view.net.remote_host(peer) == NEWCOMER;
@@ -114,15 +117,15 @@ impl Script for FalseSealServer {
 }
 
 /// Certifies made-up checkpoints for the old seals, with the keys of all voters.
-fn false_seals(participants: &Participants, of: &[Checkpoint]) -> Vec<Seal> {
+fn false_seals(participants: &Participants, real: &[Checkpoint]) -> Vec<Seal> {
     let electorate = Electorate::new(&participants.anchor.state.voters);
     let seals = (1..=FORGED_SEALS).map(|index| {
-        let old = of[usize::try_from(index).expect("few")];
+        let old = real[usize::try_from(index).expect("few")];
         let height = Height(2 * index);
         let block = BlockHash(hash("another past", &[&index.to_be_bytes()]));
         let state = hash("another state", &[&index.to_be_bytes()]);
         // The false past keeps the founders, so that no seal has to bring a coin's registry.
-        let registry = of[0].registry;
+        let registry = real[0].registry;
         let checkpoint =
             Checkpoint { round: Round(index - 1), height, block, state, registry, ..old };
         let votes = (0..).zip(electorate.voters()).filter_map(|(at, voter)| {
@@ -139,11 +142,14 @@ fn false_seals(participants: &Participants, of: &[Checkpoint]) -> Vec<Seal> {
     seals.collect()
 }
 
-/// Counts the false certificates on a host's disk.
-fn count_stored_seals(world: &World, host: usize, of: &[Seal]) -> u64 {
+/// Counts how many of `seals` are on a host's disk.
+fn count_stored_seals(world: &World, host: usize, seals: &[Seal]) -> u64 {
     let rows = world.hosts[host].disk.rows(Table::Seals);
-    let held = rows.filter_map(|(_, row)| tables::parse::<StoredSeal>(row));
-    held.filter(|held| of.iter().any(|seal| seal.certificate.checkpoint == *held.checkpoint()))
+    let stored = rows.filter_map(|(_, row)| tables::parse::<StoredSeal>(row));
+    stored
+        .filter(|stored| {
+            seals.iter().any(|seal| seal.certificate.checkpoint == *stored.checkpoint())
+        })
         .count() as u64
 }
 
@@ -203,15 +209,16 @@ pub fn old_keys(seed: &str, kind: NetworkKind, newcomer: Newcomer) -> Past {
     runner::finish_and_check(&mut world, ROUNDS);
 
     let notes = notes.borrow();
-    let above = NEWCOMER + 1..world.participants.nodes;
+    let honest_hosts = NEWCOMER + 1..world.participants.nodes;
     let halted = &world.checks.seals.halted;
     let tip = world.honest_tip();
+    let (answered, answered_newcomer) = answered.get();
     Past {
-        answered: answered.get().0,
-        answered_newcomer: answered.get().1,
-        noticed: above.clone().filter(|host| notes.conflicts.contains(host)).count() as u64,
-        halted: above.clone().filter(|host| halted.contains(host)).count() as u64,
-        deceived: above.map(|host| count_stored_seals(&world, host, &seals)).sum(),
+        answered,
+        answered_newcomer,
+        noticed: honest_hosts.clone().filter(|host| notes.conflicts.contains(host)).count() as u64,
+        halted: honest_hosts.clone().filter(|host| halted.contains(host)).count() as u64,
+        deceived: honest_hosts.map(|host| count_stored_seals(&world, host, &seals)).sum(),
         seals_before,
         seals: world.common_seal_index().0,
         held: count_stored_seals(&world, NEWCOMER, &seals),

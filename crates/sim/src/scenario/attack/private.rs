@@ -1,5 +1,6 @@
-//! A private block proposed by its forger (`docs/protocol.md` §10): if voters accepted any valid
-//! proposal, one turn to propose would be enough to have it sealed.
+//! A forger keeps its block private, and then proposes it for the seal (`docs/protocol.md` §10). If
+//! voters accepted any valid proposal, one turn to propose would be enough to have that block
+//! sealed.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -72,6 +73,7 @@ impl PrivateProposer {
         self.blocks.get(hash).is_some_and(|block| !block.is_published)
     }
 
+    /// Returns what the attacker sends in place of `message`.
     fn send(
         &mut self,
         peers: Vec<PeerId>,
@@ -82,9 +84,9 @@ impl PrivateProposer {
         if let PeerMessage::NewBlock { header, .. } = &*message {
             let hash = header.hash();
             let fields = &header.header;
-            let early =
+            let is_early =
                 fields.slot.0 + COMPETING_BLOCKS < context.view.participants.network.clock.slots;
-            if fields.forger == own && early && !self.blocks.contains_key(&hash) {
+            if fields.forger == own && is_early && !self.blocks.contains_key(&hash) {
                 let block = PrivateBlock {
                     point: header.point(),
                     round: fields.round,
@@ -114,8 +116,9 @@ impl PrivateProposer {
             }
         } else if let PeerMessage::Vote(vote) = &*message {
             let forged = self.attempts.borrow().iter().find_map(|(index, view, checkpoint)| {
-                let ours = vote.voter == own && vote.step == Step::Prepare;
-                (ours && (*index, *view) == (vote.index, vote.view)).then(|| checkpoint.id())
+                let is_own_prepare = vote.voter == own && vote.step == Step::Prepare;
+                let is_same_view = *index == vote.index && *view == vote.view;
+                (is_own_prepare && is_same_view).then(|| checkpoint.id())
             });
             if let Some(value) = forged {
                 let vote = self.sign((vote.index, vote.view, Step::Prepare), value, context);
@@ -142,8 +145,9 @@ impl PrivateProposer {
         let block = self.blocks.values_mut().find(|block| block.round == round)?;
         let Vote { index, view, .. } = proposal.vote;
         let oracle = context.view.oracle;
-        let before = oracle.seals_at(index.checked_sub(1)?).next()?.checkpoint.id();
-        let checkpoint = oracle.compute_checkpoint(&block.point.hash, &before)?;
+        let previous_seal = oracle.seals_at(index.checked_sub(1)?).next()?;
+        let previous_id = previous_seal.checkpoint.id();
+        let checkpoint = oracle.compute_checkpoint(&block.point.hash, &previous_id)?;
         block.is_published = true;
         let announcement = block.announcement.clone();
         let vote = self.sign((index, view, Step::Propose), checkpoint.id(), context);
@@ -178,8 +182,8 @@ impl Script for PrivateProposer {
     }
 }
 
-/// Seven members, each forging one block of a round. The first proposer keeps its blocks to itself,
-/// while at least two others forge beside each, and proposes them when it is its turn.
+/// Runs seven members, each of which forges one block of a round. The first proposer keeps a block
+/// private if at least two slots follow it, and proposes that block when its turn comes.
 pub fn private_block(seed: &str, kind: NetworkKind) -> PrivateBlocks {
     let spec = runner::short_slot_spec(7, 7).with_kind(kind);
     let participants = runner::find_participants(seed, &spec, |participants| {
@@ -192,8 +196,8 @@ pub fn private_block(seed: &str, kind: NetworkKind) -> PrivateBlocks {
     let (mut world, notes) = runner::observed_world(seed, participants.clone(), 0);
     let attempts: Rc<RefCell<Vec<PrivateProposal>>> = Rc::default();
     let key = participants.keys[attacker].clone();
-    let keeper = PrivateProposer { key, blocks: BTreeMap::new(), attempts: attempts.clone() };
-    world.make_attacker(attacker, Box::new(keeper));
+    let proposer = PrivateProposer { key, blocks: BTreeMap::new(), attempts: attempts.clone() };
+    world.make_attacker(attacker, Box::new(proposer));
     runner::finish_and_check(&mut world, ROUNDS);
 
     let notes = notes.borrow();

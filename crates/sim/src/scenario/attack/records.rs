@@ -30,9 +30,9 @@ pub struct Crowded {
     pub violations: Vec<Violation>,
 }
 
-/// Runs five members, one of which writes `orders` records before each round. Its quota is larger
+/// Runs five members, one of which writes `writes` records before each round. Its quota is larger
 /// than all blocks of a round, and than a mempool.
-pub fn crowded(seed: &str, kind: NetworkKind, orders: usize) -> Crowded {
+pub fn crowded(seed: &str, kind: NetworkKind, writes: usize) -> Crowded {
     const NODES: usize = 5;
     let mut spec = small_spec(NODES).with_kind(kind);
     (spec.slots, spec.messages_max, spec.record_bytes) = (3, 16, 8_000);
@@ -45,7 +45,9 @@ pub fn crowded(seed: &str, kind: NetworkKind, orders: usize) -> Crowded {
     let mut are_seals_prompt = true;
     for round in rounds.clone() {
         world.run_until(world.now.max(world.round_start_time(round) - 10_000));
-        (0..orders).for_each(|_| world.write_padded(0, Round(round - 1), padded_bytes));
+        for _ in 0..writes {
+            world.write_padded(0, Round(round - 1), padded_bytes);
+        }
         world.run_until(world.round_start_time(round) + 30_000);
         world.vote_on_a_detail(1, Round(round), 2);
         world.run_until(world.finish_time(round) + 2_000);
@@ -61,7 +63,7 @@ pub fn crowded(seed: &str, kind: NetworkKind, orders: usize) -> Crowded {
     });
     Crowded {
         records: chain.iter().map(|block| block.records.len()).sum(),
-        refused: orders * rounds.count() - world.checks.acked_writes.len(),
+        refused: writes * rounds.count() - world.checks.acked_writes.len(),
         statements: statements.collect(),
         are_seals_prompt,
         violations: world.checks.violations,
@@ -134,18 +136,17 @@ pub fn censored(seed: &str, kind: NetworkKind, nodes: usize, slots: u32, rounds:
         .collect();
     let sealed = world.checks.seals.newest_adopted(victim).expect("rounds were sealed");
     let tip = sealed.block;
-    let last = sealed.round;
-    let honest_rounds = (0..=last.0).map(Round).filter(|round| {
+    let honest_rounds = (0..=sealed.round.0).map(Round).filter(|round| {
         let draw = world.checks.oracle.draw(&tip, *round).expect("its anchor is sealed");
         let jurors: BTreeSet<_> = draw.jurors.iter().copied().collect();
         2 * jurors.intersection(&hostile).count() < jurors.len()
     });
     let honest_rounds = honest_rounds.collect();
     let chain = world.checks.oracle.chain(&tip);
-    let records = world.checks.acked_writes.iter().map(|(_, ordered, text)| {
+    let records = world.checks.acked_writes.iter().map(|(_, submitted_in, text)| {
         let block =
             chain.iter().find(|block| block.records.iter().any(|record| record.text == *text));
-        (*ordered, block.map(|block| block.round))
+        (*submitted_in, block.map(|block| block.round))
     });
     Censored { records: records.collect(), honest_rounds, violations: world.checks.violations }
 }

@@ -1,6 +1,6 @@
-//! Voters just below a third that let every second seal fail as often as they can
-//! (`docs/protocol.md` §10): each view whose proposer is one of them is lost, and the seal has to
-//! come in a later one.
+//! Just under a third of the voters hinder every second seal as much as they can
+//! (`docs/protocol.md` §10). Each view with an attacker as its proposer is lost, so the seal has to
+//! be decided in a later view.
 
 use hypernode_core::contract::event::Output;
 use hypernode_core::types::key::PublicKey;
@@ -46,9 +46,11 @@ impl Script for Saboteur {
             let Output::Send { peers, message } = output else { continue };
             let mut votes = message.votes().iter();
             if votes.any(|vote| vote.voter == self.own_key && vote.index.0 % 2 == 0) {
-                let half = usize::from(matches!(**message, PeerMessage::Proposal(_)));
+                // With `Trick::Halves`, odd hosts get the proposals and even hosts the votes.
+                let is_proposal = matches!(**message, PeerMessage::Proposal(_));
+                let parity = usize::from(is_proposal);
                 peers.retain(|peer| {
-                    self.trick == Trick::Halves && context.view.net.remote_host(*peer) % 2 == half
+                    self.trick == Trick::Halves && context.view.net.remote_host(*peer) % 2 == parity
                 });
             }
         }
@@ -74,8 +76,8 @@ pub fn sabotage(
     for round in 0..rounds {
         let end = world.finish_time(round);
         world.run_until(end);
-        let late = world.round_start_time(round + 1).midpoint(world.end_of_forging(round + 1));
-        let is_sealed = run_while(&mut world, late, 500, |world| {
+        let deadline = world.round_start_time(round + 1).midpoint(world.end_of_forging(round + 1));
+        let is_sealed = run_while(&mut world, deadline, 500, |world| {
             !all_sealed_round(world, attackers..nodes, round)
         });
         sealed += u64::from(is_sealed);

@@ -1,6 +1,6 @@
-//! Masternodes that try to keep the heartbeats of others from spreading (`docs/protocol.md` §11):
-//! whoever is not heard in blocks loses first its tickets and then its vote, so silencing others is
-//! a way to take the network.
+//! Masternodes try to keep the heartbeats of others from spreading (`docs/protocol.md` §11). A
+//! member whose heartbeats reach no block loses first its tickets and then its vote, so silencing
+//! others is a way to take over the network.
 //!
 //! The attackers are registered and forge like everybody. They pass on no message of others, and
 //! use announcements, which cost them nothing, to have honest nodes wait for bodies that never
@@ -70,7 +70,7 @@ struct Silencer {
     next_flood_at: BTreeMap<PeerId, u64>,
     fake_id_counter: u64,
     announced: BTreeSet<TxId>,
-    /// The same for the messages that a coin's network names by number.
+    /// The messages that were already announced by number, as a coin's network does.
     announced_numbers: BTreeSet<(Series, u16)>,
     baited: Rc<Cell<u64>>,
 }
@@ -94,13 +94,13 @@ impl Silencer {
         Rc::new(PeerMessage::Have(ids.collect()))
     }
 
-    fn flood(&mut self, to: &[PeerId], now: u64, outputs: &mut Vec<Output>) {
-        for peer in to {
-            let next = self.next_flood_at.get(peer).copied();
-            if next.is_some_and(|next| now < next) {
-                continue;
-            }
-            let frames = if next.is_none() { INITIAL_FLOOD_FRAMES } else { REPEAT_FLOOD_FRAMES };
+    fn flood(&mut self, victims: &[PeerId], now: u64, outputs: &mut Vec<Output>) {
+        for peer in victims {
+            let frames = match self.next_flood_at.get(peer) {
+                None => INITIAL_FLOOD_FRAMES,
+                Some(flood_at) if now < *flood_at => continue,
+                Some(_) => REPEAT_FLOOD_FRAMES,
+            };
             for _ in 0..frames {
                 outputs
                     .push(Output::Send { peers: vec![*peer], message: self.announce_fake_ids() });
@@ -112,12 +112,11 @@ impl Silencer {
 
 impl Script for Silencer {
     fn hides(&mut self, _: PeerId, message: &PeerMessage, context: &ScriptContext) -> bool {
-        context.view.time >= self.starts_at
-            && (is_want(message)
-                || matches!(
-                    message,
-                    PeerMessage::Have(_) | PeerMessage::Compact(CompactMessage::Have(..))
-                ))
+        let is_announcement = matches!(
+            message,
+            PeerMessage::Have(_) | PeerMessage::Compact(CompactMessage::Have(..))
+        );
+        context.view.time >= self.starts_at && (is_want(message) || is_announcement)
     }
 
     fn tamper(&mut self, outputs: &mut Vec<Output>, context: &ScriptContext) {
@@ -137,12 +136,17 @@ impl Script for Silencer {
         }
         let Some((peer, message)) = context.received else { return };
         if let PeerMessage::Have(ids) = message {
-            let new: Vec<TxId> =
-                ids.iter().copied().filter(|id| self.announced.insert(*id)).collect();
-            if !new.is_empty() && !victims.is_empty() {
+            let mut new_ids = Vec::new();
+            for id in ids {
+                let is_new = self.announced.insert(*id);
+                if is_new {
+                    new_ids.push(*id);
+                }
+            }
+            if !new_ids.is_empty() && !victims.is_empty() {
                 outputs.push(Output::Send {
                     peers: victims,
-                    message: Rc::new(PeerMessage::Have(new)),
+                    message: Rc::new(PeerMessage::Have(new_ids)),
                 });
             }
         } else if let PeerMessage::Compact(CompactMessage::Have(series, positions)) = message {
@@ -208,7 +212,7 @@ pub fn silence(
     let after = vote_and_slot_percent(&world, nodes - 1, attackers).map(|[votes, _]| votes);
     let honest = nodes - attackers;
     let round_ms = honest_network::round_ms(&world);
-    let last = world.round_start_time(FIRST_ATTACK_ROUND + rounds - 1);
+    let last_round_start = world.round_start_time(FIRST_ATTACK_ROUND + rounds - 1);
     let mut result = Silence {
         heartbeats: 0,
         hosts: honest as u64 - 1,
@@ -220,7 +224,7 @@ pub fn silence(
     };
     for times in heard.borrow().values() {
         let Some((sender, sent)) = times.iter().min_by_key(|(_, time)| **time) else { continue };
-        if *sender < attackers || *sent < starts_at || *sent >= last {
+        if *sender < attackers || *sent < starts_at || *sent >= last_round_start {
             continue;
         }
         let in_time =
