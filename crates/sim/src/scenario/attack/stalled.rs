@@ -1,6 +1,6 @@
-//! A private chain of a fifth of the members while seals stall for 200 rounds
-//! (`docs/protocol.md` §6, §9): plans come from the last seal, so it draws no more slots than were
-//! its own, and the chain of the others stays the better one.
+//! A fifth of the members forge a private chain while sealing stalls for 200 rounds
+//! (`docs/protocol.md` §6, §9). Jurors are drawn from the last seal, so the attackers get no more
+//! slots on their private chain than on the public one, and the public chain stays the better one.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -218,7 +218,7 @@ fn count_juror_polls_and_errors(
 ) -> (u64, u64) {
     let clock = world.participants.network.clock;
     let mut asked = 0;
-    let mut otherwise = 0;
+    let mut wrong = 0;
     for (round, slot, juror) in slot_jurors(world, tip, rounds) {
         world.run_until(
             world.round_start_time(round.0) + clock.slot_ms * (2 * u64::from(slot.0) + 1) / 2,
@@ -226,10 +226,10 @@ fn count_juror_polls_and_errors(
         for host in world.honest_hosts() {
             let said = world.status(host).and_then(|status| status.juror);
             asked += 1;
-            otherwise += u64::from(said != Some(juror));
+            wrong += u64::from(said != Some(juror));
         }
     }
-    (asked, otherwise)
+    (asked, wrong)
 }
 
 /// The seals that honest hosts would draw a round from.
@@ -238,11 +238,11 @@ fn honest_anchors(world: &World, round: Round) -> BTreeSet<SealRef> {
     tips.map(|tip| world.checks.oracle.anchor(&tip, round)).collect()
 }
 
-/// One in five members forges in private, as many withhold their votes for 200 rounds; then the
-/// private chain is shown.
+/// Runs a network in which a fifth of the members forge in private, and another fifth withhold
+/// their votes for 200 rounds. Then the private chain is published.
 ///
 /// The network has rules 1, because today's rules allow no chain this long without a seal. The
-/// tests in `outage` show private chains under those.
+/// tests in `outage` cover private chains under today's rules.
 pub fn private_chain(seed: &str, nodes: usize) -> PrivateChain {
     let mut spec = runner::short_slot_spec(nodes, 4).with_kind(NetworkKind::Rules1);
     // Short slots keep 200 rounds fast. The long activity window keeps the private forgers in the
@@ -251,9 +251,10 @@ pub fn private_chain(seed: &str, nodes: usize) -> PrivateChain {
     let participants = runner::find_participants(seed, &spec, |_| true);
     let fifth = nodes / 5;
     let (mut world, notes) = runner::observed_world(seed, participants.clone(), fifth);
-    let back = STALL_ROUND + STALLED_ROUNDS;
+    let publish_round = STALL_ROUND + STALLED_ROUNDS;
+    let resume_round = publish_round + PUBLISH_TO_RESUME_ROUNDS;
     let slot_ms = participants.network.clock.slot_ms;
-    let until = world.round_start_time(back + PUBLISH_TO_RESUME_ROUNDS);
+    let until = world.round_start_time(resume_round);
     let shown = PublishedChain::default();
     for host in 0..fifth {
         let vote_withholder = VoteWithholder { from: world.settled_start_time(STALL_ROUND), until };
@@ -264,14 +265,14 @@ pub fn private_chain(seed: &str, nodes: usize) -> PrivateChain {
         };
         world.make_attacker(host, Box::new(server));
         // Until then the attacker is offline, and only its key is used.
-        world.start_at(host, world.round_start_time(back - 1));
+        world.start_at(host, world.round_start_time(publish_round - 1));
         world.make_attacker(fifth + host, Box::new(vote_withholder));
     }
-    world.run_until(world.round_start_time(back) - slot_ms / 2);
+    world.run_until(world.round_start_time(publish_round) - slot_ms / 2);
     let tip = world.honest_tip().expect("somebody is honest");
-    let before = honest_anchors(&world, Round(back));
+    let anchors_before = honest_anchors(&world, Round(publish_round));
     let sealed = world.checks.seals.newest_adopted(nodes - 1).map_or(0, |seal| seal.round.0);
-    let rounds = STALL_ROUND + FORK_DELAY_ROUNDS..back;
+    let rounds = STALL_ROUND + FORK_DELAY_ROUNDS..publish_round;
     let oracle = &world.checks.oracle;
     let root = oracle.last_before(&tip.hash, Round(rounds.start)).map(|block| block.point);
     let root = root.expect("rounds went by");
@@ -282,36 +283,41 @@ pub fn private_chain(seed: &str, nodes: usize) -> PrivateChain {
         .iter()
         .filter(|(.., owner)| keys.iter().any(|key| key.public() == *owner))
         .count();
-    let below = world.checks.oracle.chain(&root.hash);
+    let shared_blocks = world.checks.oracle.chain(&root.hash);
     let disk = &world.hosts[nodes - 1].disk;
-    let below = below.iter().filter_map(|block| tables::header(disk, &block.point));
-    let whole = below.map(|stored| stored.header).chain(chain.iter().cloned()).collect();
+    let shared_headers =
+        shared_blocks.iter().filter_map(|block| tables::header(disk, &block.point));
+    let whole = shared_headers.map(|stored| stored.header).chain(chain.iter().cloned()).collect();
     *shown.borrow_mut() = whole;
     let (asked, drawn_otherwise) =
-        count_juror_polls_and_errors(&mut world, tip, back..back + PUBLISH_TO_RESUME_ROUNDS);
-    let same_anchor = before.len() == 1
-        && honest_anchors(&world, Round(back + PUBLISH_TO_RESUME_ROUNDS)) == before;
+        count_juror_polls_and_errors(&mut world, tip, publish_round..resume_round);
+    let same_anchor =
+        anchors_before.len() == 1 && honest_anchors(&world, Round(resume_round)) == anchors_before;
     world.run_until(until);
-    while world.now < until + 10 * 5 * slot_ms && !world.all_have_sealed(Round(back)) {
+    // A round has four forging slots and the seal slot.
+    let round_ms = 5 * slot_ms;
+    while world.now < until + 10 * round_ms && !world.all_have_sealed(Round(publish_round)) {
         world.run_until(world.now + slot_ms);
     }
-    let resumed_within = (world.now - until).div_ceil(5 * slot_ms);
-    runner::finish_and_check(&mut world, back + PUBLISH_TO_RESUME_ROUNDS + RESUMED_ROUNDS);
+    let resumed_within = (world.now - until).div_ceil(round_ms);
+    runner::finish_and_check(&mut world, resume_round + RESUMED_ROUNDS);
 
     let notes = notes.borrow();
-    let last = chain.last().map(SignedHeader::hash);
+    let private_tip = chain.last().map(SignedHeader::hash);
     let hashes: Vec<BlockHash> = chain.iter().map(SignedHeader::hash).collect();
     let followed = hashes.iter().filter_map(|hash| notes.followed.get(hash)).flatten();
     let followed: BTreeSet<usize> = followed.copied().collect();
     PrivateChain {
         honest: world.honest_hosts().count() as u64,
-        stalled: back - 1 - sealed,
+        stalled: publish_round - 1 - sealed,
         private: chain.len() as u64,
         public: public as u64,
         slots: owned as u64,
-        fault: last.and_then(|last| world.checks.oracle.get(&last)).and_then(|block| block.fault),
+        fault: private_tip
+            .and_then(|hash| world.checks.oracle.get(&hash))
+            .and_then(|block| block.fault),
         received: Observations::count_honest(
-            last.and_then(|last| notes.headers.get(&last)),
+            private_tip.and_then(|hash| notes.headers.get(&hash)),
             &world,
         ),
         followed: Observations::count_honest(Some(&followed), &world),

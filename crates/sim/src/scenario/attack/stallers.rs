@@ -30,14 +30,14 @@ const CATCH_UP_ROUNDS_MAX: u64 = 8;
 /// A delay just below the request timeout of 15 s.
 const JUST_BELOW_TIMEOUT_MS: u64 = 14_000;
 
-/// How a staller deals with the questions of the late node.
+/// How a staller deals with the requests of the late node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stalling {
     /// It never answers.
     Silent,
     /// It hangs up just before it counts as late, and comes back.
     HangsUp,
-    /// It answers one question in twenty.
+    /// It answers one request in twenty.
     OneInTwenty,
     /// It answers just before the deadline, with one item.
     Crumbs,
@@ -149,13 +149,14 @@ impl Staller {
             self.last_request = None;
             self.dial_at = Some(now + 500);
         }
-        if self.dial_at.take_if(|at| now >= *at).is_some() {
+        if self.dial_at.is_some_and(|at| now >= at) {
+            self.dial_at = None;
             outputs.push(Output::Dial { endpoint: self.victim_endpoint });
         }
-        let (due, held): (Vec<_>, _) =
+        let (ready, still_delayed): (Vec<_>, _) =
             self.delayed_answers.drain(..).partition(|(at, ..)| now >= *at);
-        self.delayed_answers = held;
-        outputs.extend(due.into_iter().map(|(_, peer, message)| Output::Send {
+        self.delayed_answers = still_delayed;
+        outputs.extend(ready.into_iter().map(|(_, peer, message)| Output::Send {
             peers: vec![peer],
             message: Rc::new(message),
         }));
@@ -166,27 +167,27 @@ impl Staller {
 impl Script for Staller {
     fn tamper(&mut self, outputs: &mut Vec<Output>, context: &ScriptContext) {
         let now = context.view.time;
-        let is_late_one = |peer: &PeerId| context.view.net.remote_host(*peer) == LATE_HOST;
+        let is_victim = |peer: &PeerId| context.view.net.remote_host(*peer) == LATE_HOST;
         if let Some((peer, message)) = context.received
-            && is_late_one(&peer)
+            && is_victim(&peer)
             && is_sync_request(message)
         {
             self.request_count += 1;
             self.last_request = Some((now, peer));
         }
-        let is_apart = self.is_stranger && !context.ready.iter().any(is_late_one);
-        if is_apart && self.dial_at.is_none() && now >= self.starts_at {
+        let should_redial = self.is_stranger && !context.ready.iter().any(is_victim);
+        if should_redial && self.dial_at.is_none() && now >= self.starts_at {
             self.dial_at = Some(now + REDIAL_MS);
         }
-        let own_effects = std::mem::take(outputs);
+        let node_outputs = std::mem::take(outputs);
         *outputs = self.take_timed_outputs(now);
-        for output in own_effects {
+        for output in node_outputs {
             let Output::Send { peers, message } = output else {
                 outputs.push(output);
                 continue;
             };
-            let (late, others): (Vec<_>, Vec<_>) = peers.into_iter().partition(is_late_one);
-            for peer in late {
+            let (victims, others): (Vec<_>, Vec<_>) = peers.into_iter().partition(is_victim);
+            for peer in victims {
                 if let Some(message) = self.stall_message(&message, peer, now) {
                     outputs.push(Output::Send { peers: vec![peer], message });
                 }

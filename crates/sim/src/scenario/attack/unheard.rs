@@ -1,9 +1,9 @@
 //! Some members keep the messages of others out of all blocks, and wait for them to lose their
 //! vote.
 //!
-//! How the attacker silences them does not matter here: what an honest victim announces simply
-//! never leaves it. Blocks and votes travel as ever, so rounds go on and are sealed, and only the
-//! rule for who votes (`docs/protocol.md` §6) stands between the attackers and the network. The
+//! How the attackers silence their victims does not matter here, so the victims' announcements are
+//! simply dropped. Blocks and votes travel as usual, so rounds go on and are sealed. Only the rule
+//! for who votes (`docs/protocol.md` §6) keeps the attackers from taking over the network. The
 //! attackers take no messages of others into their own blocks.
 
 use std::collections::BTreeSet;
@@ -89,11 +89,17 @@ pub fn unheard(
     let mut votes = [0; 2];
     let mut tickets = [0; 2];
     for round in 2..2 + rounds {
-        let Some([voting, drawing]) = vote_and_slot_percent(&world, nodes - 1, attackers) else {
+        let Some([vote_percent, ticket_percent]) =
+            vote_and_slot_percent(&world, nodes - 1, attackers)
+        else {
             break;
         };
-        for (highest, now) in [(&mut votes, voting), (&mut tickets, drawing)] {
-            *highest = if round == 2 { [now; 2] } else { [highest[0], highest[1].max(now)] };
+        if round == 2 {
+            votes = [vote_percent; 2];
+            tickets = [ticket_percent; 2];
+        } else {
+            votes[1] = votes[1].max(vote_percent);
+            tickets[1] = tickets[1].max(ticket_percent);
         }
         world.run_until(world.round_start_time(round + 1) - 1_000);
     }
@@ -117,7 +123,7 @@ fn count_voting_victims(world: &World, observer: usize, first_victim: usize) -> 
 /// another host has put into a block.
 fn count_leaked(world: &World, first_victim: usize) -> usize {
     let chain = world.checks.oracle.chain(&world.checks.tips[first_victim].hash);
-    let is_victim = |key| world.participants.host_of(&key) >= Some(first_victim);
+    let is_victim = |key| world.participants.host_of(&key).is_some_and(|host| host >= first_victim);
 
     let others = chain.iter().filter(|block| !is_victim(block.forger));
     let said = others.flat_map(|block| &block.keys).filter_map(TxKey::statement);

@@ -1,5 +1,5 @@
-//! A clock that is hours ahead for a while: the host may sign a block of a slot that is still to
-//! come, and has to go on signing in the present once the clock is right again, never twice for one
+//! A host's clock is hours ahead for a while, so it may sign a block for a future slot. Once its
+//! clock is right again, the host must go on signing in the present, and never sign twice for one
 //! slot.
 
 use hypernode_core::contract::tables::{DutyRecord, Table, parse, parse_duty_key};
@@ -52,8 +52,8 @@ pub fn ahead(seed: &str, kind: NetworkKind, nodes: usize, company: Company) -> A
     world.hosts[WRONG_CLOCK_HOST].clock.step_wall_clock(CLOCK_AHEAD_MS);
     world.start_at(WRONG_CLOCK_HOST, from + 1);
     // A founder who is alone would seal the round at its end, and what is sealed stays.
-    let until = from + round_ms(&world) / if nodes == 1 { 2 } else { 1 };
-    world.run_until(until);
+    let wrong_clock_ms = if nodes == 1 { round_ms(&world) / 2 } else { round_ms(&world) };
+    world.run_until(from + wrong_clock_ms);
     let signed = world.hosts[WRONG_CLOCK_HOST].disk.signed.block;
     let signed_ahead = signed.is_some_and(|block| block.round > Round(CLOCK_JUMP_ROUND + 1));
     world.step_clock(WRONG_CLOCK_HOST, -CLOCK_AHEAD_MS);

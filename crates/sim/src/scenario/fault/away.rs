@@ -33,28 +33,28 @@ pub fn away(seed: &str, kind: NetworkKind, rounds: u64, absence: u64) -> Away {
     let mut world = honest_network(seed, &spec);
     let mut rng = Rng::from_text(seed).fork("away");
     let starts: Vec<u64> = (0..NODES).map(|_| 2 + rng.below(rounds - absence)).collect();
-    let mut all = 0;
+    let mut sealable = 0;
     let mut sealed = 0;
     let mut stalled = 0;
-    let mut before: BTreeSet<usize> = BTreeSet::new();
+    let mut were_absent: BTreeSet<usize> = BTreeSet::new();
     for round in 1..=rounds {
-        // Whoever goes or comes does so in the middle of a round, when the one before is sealed.
+        // Members leave and return in the middle of a round, when the previous round is sealed.
         world.run_until(world.round_start_time(round) + round_ms(&world) / 2);
-        let now: BTreeSet<usize> = (0..NODES)
+        let absent: BTreeSet<usize> = (0..NODES)
             .filter(|host| (starts[*host]..starts[*host] + absence).contains(&round))
             .collect();
-        now.difference(&before).for_each(|host| world.switch_off(*host));
-        before.difference(&now).for_each(|host| world.start_at(*host, world.now));
-        let running_throughout = NODES - before.union(&now).count();
-        before = now;
+        absent.difference(&were_absent).for_each(|host| world.switch_off(*host));
+        were_absent.difference(&absent).for_each(|host| world.start_at(*host, world.now));
+        let running_throughout = NODES - were_absent.union(&absent).count();
+        were_absent = absent;
         world.run_until(world.round_start_time(round + 1) + round_ms(&world) / 2 - 1);
         if running_throughout < NODES - 1 {
             stalled += 1;
             continue;
         }
-        all += 1;
-        let running = (0..NODES).filter(|host| !before.contains(host));
+        sealable += 1;
+        let running = (0..NODES).filter(|host| !were_absent.contains(host));
         sealed += u64::from(all_sealed_round(&world, running, round));
     }
-    Away { rounds: all, sealed, stalled, violations: world.checks.violations }
+    Away { rounds: sealable, sealed, stalled, violations: world.checks.violations }
 }

@@ -70,9 +70,10 @@ pub fn cut(seed: &str, kind: NetworkKind, how: How, step: Step, voted: usize) ->
     world.heal_partition(&sides);
     let healed_at = world.now;
     let votes_lost = world.votes_lost;
-    let late = healed_at + 20 * base_ms;
-    let sealed =
-        run_while(&mut world, late, 50, |world| !all_sealed(world, 0..NODES, TARGET_SEAL_INDEX));
+    let deadline = healed_at + 20 * base_ms;
+    let sealed = run_while(&mut world, deadline, 50, |world| {
+        !all_sealed(world, 0..NODES, TARGET_SEAL_INDEX)
+    });
     let took_ms = sealed.then_some(world.now - healed_at);
     let seal = seal_of(&world, 0, TARGET_SEAL_INDEX);
     let decided = seal.and_then(|seal| world.checks.seals.decided.get(&seal.id()));

@@ -1,6 +1,6 @@
-//! Two halves that learn a seal at different times: one has its certificate, the other goes on
-//! without it. Their blocks name different seals, so the anchors of later rounds differ, until they
-//! hear each other again.
+//! The two halves of a network learn of a seal at different times: the first half has its
+//! certificate, and the second goes on without it. Their blocks name different seals, so their
+//! anchors for later rounds differ until the halves hear each other again.
 
 use std::collections::BTreeSet;
 
@@ -67,15 +67,16 @@ pub fn halves(seed: &str, kind: NetworkKind, slots: u64) -> Halves {
     let parted = count_adopters(&world);
     world.run_until(world.now + slots * slot_ms);
     let met = count_adopters(&world);
-    let made = [0, NODES - 1].map(|host| seal_index_per_block(&world, host));
+    let named_seals = [0, NODES - 1].map(|host| seal_index_per_block(&world, host));
     let anchors_differ = count_differing_anchors(&world, 0, NODES - 1);
     world.heal_partition(&sides);
     let healed_at = world.now;
-    let late = healed_at + 2 * round_ms(&world);
-    let learnt =
-        run_while(&mut world, late, 200, |world| !all_sealed(world, 0..NODES, TARGET_SEAL_INDEX));
+    let deadline = healed_at + 2 * round_ms(&world);
+    let learnt = run_while(&mut world, deadline, 200, |world| {
+        !all_sealed(world, 0..NODES, TARGET_SEAL_INDEX)
+    });
     let learnt_ms = learnt.then_some(world.now - healed_at);
-    let agreed = run_while(&mut world, late, 200, |world| {
+    let agreed = run_while(&mut world, deadline, 200, |world| {
         (1..NODES).any(|host| world.checks.tips[host] != world.checks.tips[0])
     });
     let agreed_ms = agreed.then_some(world.now - healed_at);
@@ -91,7 +92,7 @@ pub fn halves(seed: &str, kind: NetworkKind, slots: u64) -> Halves {
         votes_lost,
         parted,
         met,
-        blocks: [made[0].len(), made[1].len()],
+        blocks: [named_seals[0].len(), named_seals[1].len()],
         anchors_differ,
         learnt_ms,
         agreed_ms,
@@ -99,7 +100,7 @@ pub fn halves(seed: &str, kind: NetworkKind, slots: u64) -> Halves {
         sealed_round: sealed.map_or(0, |seal| seal.round.0),
         last_round,
         banned: status.map(|status| status.peers.banned).sum(),
-        named: made.map(|names| names.into_iter().map(|index| index.0).collect()),
+        named: named_seals.map(|indices| indices.into_iter().map(|index| index.0).collect()),
         violations: world.checks.violations,
     }
 }

@@ -1,10 +1,10 @@
-//! Operators list a checkpoint after a history that the seed draws (`docs/friends/recovery.md`,
-//! "When voters are gone for good").
+//! Operators list a checkpoint after a random history of faults (`docs/friends/recovery.md`, "When
+//! voters are gone for good").
 //!
-//! `recovery.rs` goes through these steps once, in a network that is otherwise well. But operators
-//! take them when things have gone wrong: their chains have empty rounds and forks, and they may
-//! choose any round that is not sealed. A drawn plan of faults comes to a listed checkpoint very
-//! seldom, so here every run has one.
+//! `recovery.rs` lists a checkpoint in a network that is otherwise healthy. But real operators do
+//! it when things have gone wrong: their chains have empty rounds and forks, and they may choose
+//! any round that is not sealed. A random plan of faults seldom leads to a listed checkpoint, so
+//! here every run lists one.
 
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::network::Listed;
@@ -32,10 +32,12 @@ pub fn after_mishaps(seed: &str, kind: NetworkKind) -> Vec<Violation> {
     let mut rng = Rng::from_text(seed).fork("listing");
     let stay = 1 + rng.index(REMAINING_HOSTS_MAX);
     let mut world = honest_network(seed, &small_spec(2 * stay).with_kind(kind));
-    world.run_until(world.round_start_time(LEAVE_ROUND) + rng.below(round_ms(&world)));
+    let leave_time = world.round_start_time(LEAVE_ROUND) + rng.below(round_ms(&world));
+    world.run_until(leave_time);
     (stay..2 * stay).for_each(|host| world.switch_off(host));
     world.run_until(world.round_start_time(LEAVE_ROUND + 2));
-    for _ in 0..rng.below(DISRUPTIONS_MAX + 1) {
+    let disruptions = rng.below(DISRUPTIONS_MAX + 1);
+    for _ in 0..disruptions {
         disrupt(&mut world, stay, &mut rng);
     }
 
@@ -44,12 +46,12 @@ pub fn after_mishaps(seed: &str, kind: NetworkKind) -> Vec<Violation> {
     for host in 0..stay {
         restart(&mut world, host, &listed, &mut rng);
     }
-    let last = current_round(&world) + RECOVERY_ROUNDS;
-    world.run_until(world.finish_time(last) + round_ms(&world) / 16);
+    let last_round = current_round(&world) + RECOVERY_ROUNDS;
+    world.run_until(world.finish_time(last_round) + round_ms(&world) / 16);
     // The checks ask nothing of hosts that are not honest.
     (stay..2 * stay).for_each(|host| world.hosts[host].honest = false);
-    world.check_agreement(Round(last));
-    world.check_seals(Round(last - 1));
+    world.check_agreement(Round(last_round));
+    world.check_seals(Round(last_round - 1));
     world.check_disks();
     world.checks.violations
 }
@@ -57,21 +59,25 @@ pub fn after_mishaps(seed: &str, kind: NetworkKind) -> Vec<Violation> {
 /// For up to three rounds, some hosts are off, or cut off from the others. Then all is well for up
 /// to two rounds.
 fn disrupt(world: &mut World, stay: usize, rng: &mut Rng) {
-    let all = rng.one_in(3);
-    let hit: Vec<usize> = (0..stay).filter(|_| all || rng.one_in(2)).collect();
+    let hits_all = rng.one_in(3);
+    let hit: Vec<usize> =
+        if hits_all { (0..stay).collect() } else { (0..stay).filter(|_| rng.one_in(2)).collect() };
     let until = world.now + rng.below(3 * round_ms(world));
-    if rng.one_in(2) {
+    let is_outage = rng.one_in(2);
+    if is_outage {
         hit.iter().for_each(|host| world.switch_off(*host));
         world.run_until(until);
         hit.iter().for_each(|host| world.start_at(*host, until));
     } else {
         let sides: Vec<_> =
             (0..world.hosts.len()).map(|host| usize::from(hit.contains(&host))).collect();
-        world.partition(&sides, rng.one_in(2));
+        let resets_connections = rng.one_in(2);
+        world.partition(&sides, resets_connections);
         world.run_until(until);
         world.heal_partition(&sides);
     }
-    world.run_until(until + 1 + rng.below(2 * round_ms(world)));
+    let calm_ms = 1 + rng.below(2 * round_ms(world));
+    world.run_until(until + calm_ms);
 }
 
 /// Makes a checkpoint from the chain of host 0, for a random finished round since the other voters
@@ -84,16 +90,19 @@ fn choose_checkpoint(world: &World, rng: &mut Rng) -> Listed {
     listed.expect("those who stay have forged since")
 }
 
-/// A host restarts with the new file. It may lose its power while it takes the checkpoint in. Any
-/// but host 0 may begin with a new database; host 0 may be the only one that has the listed block.
+/// Restarts a host with the new network file. It may lose power while it adopts the checkpoint. It
+/// may also begin with an empty database, except for host 0, which may be the only host that has
+/// the listed block.
 fn restart(world: &mut World, host: usize, listed: &Listed, rng: &mut Rng) {
-    if host > 0 && rng.one_in(4) {
+    let wipes_database = host > 0 && rng.one_in(4);
+    if wipes_database {
         world.switch_off(host);
         world.hosts[host].disk.wipe();
     }
     world.restart_with_checkpoint(host, listed);
     let slot_ms = world.participants.network.clock.slot_ms;
-    if rng.one_in(2) {
+    let loses_power = rng.one_in(2);
+    if loses_power {
         let crash = ScheduledCrash {
             trigger: CrashTrigger::Any,
             outputs_left: rng.below(20),
@@ -104,7 +113,8 @@ fn restart(world: &mut World, host: usize, listed: &Listed, rng: &mut Rng) {
         };
         world.schedule_crash(host, crash);
     }
-    world.run_until(world.now + rng.below(2 * slot_ms));
+    let pause_ms = rng.below(2 * slot_ms);
+    world.run_until(world.now + pause_ms);
 }
 
 fn current_round(world: &World) -> u64 {

@@ -59,8 +59,8 @@ pub fn outage(seed: &str, kind: NetworkKind, nodes: usize, away: Away) -> Outage
     let mut world = honest_network(seed, &spec);
     let from = world.settled_start_time(ROUNDS_BEFORE_OUTAGE);
     world.run_until(from);
-    let before = state_of(&world, 0).map(|state| state.voters).unwrap_or_default();
-    let first = adopted_seal_index(&world, 0);
+    let voters_before = state_of(&world, 0).map(|state| state.voters).unwrap_or_default();
+    let seal_at_start = adopted_seal_index(&world, 0);
     // The three stay together, everybody else is alone.
     let sides: Vec<_> = (0..nodes).map(|host| (host + 1).saturating_sub(SURVIVORS)).collect();
     match away {
@@ -69,7 +69,7 @@ pub fn outage(seed: &str, kind: NetworkKind, nodes: usize, away: Away) -> Outage
     }
     let end = world.round_start_time(ROUNDS_BEFORE_OUTAGE + OUTAGE_ROUNDS);
     world.run_until(end);
-    let last = adopted_seal_index(&world, 0);
+    let seal_at_end = adopted_seal_index(&world, 0);
     let blocks = blocks_per_outage_round(&world);
     let last_round =
         (ROUNDS_BEFORE_OUTAGE..).zip(&blocks).filter(|(_, blocks)| **blocks > 0).last();
@@ -79,24 +79,25 @@ pub fn outage(seed: &str, kind: NetworkKind, nodes: usize, away: Away) -> Outage
     }
     let round_ms = round_ms(&world);
     let resumed = run_while(&mut world, end + 3 * round_ms, 1_000, |world| {
-        !all_sealed(world, 0..nodes, first + 1)
+        !all_sealed(world, 0..nodes, seal_at_start + 1)
     });
     let resumed_ms = resumed.then_some(world.now - end);
-    let after = state_of(&world, 0).map(|state| state.voters).unwrap_or_default();
+    let voters_after = state_of(&world, 0).map(|state| state.voters).unwrap_or_default();
     world.run_until(world.round_start_time(ROUNDS_BEFORE_OUTAGE + OUTAGE_ROUNDS + 3));
     world.check_disks();
-    let later = state_of(&world, 0).map_or(0, |state| state.voters.len());
-    let rounds = (first + 1).through(SealIndex::MAX).map_while(|index| seal_of(&world, 0, index));
+    let final_voter_count = state_of(&world, 0).map_or(0, |state| state.voters.len());
+    let new_seals =
+        (seal_at_start + 1).through(SealIndex::MAX).map_while(|index| seal_of(&world, 0, index));
     Outage {
         nodes,
         slots: u64::from(spec.slots),
-        sealed: [first.0, last.0],
+        sealed: [seal_at_start.0, seal_at_end.0],
         resumed_ms,
         round_ms,
-        rounds: rounds.map(|seal| seal.round.0).collect(),
+        rounds: new_seals.map(|seal| seal.round.0).collect(),
         last_round: last_round.map_or(0, |(round, _)| round),
-        voters: [before.len(), after.len(), later],
-        voters_kept: before == after,
+        voters: [voters_before.len(), voters_after.len(), final_voter_count],
+        voters_kept: voters_before == voters_after,
         blocks,
         violations: world.checks.violations,
     }

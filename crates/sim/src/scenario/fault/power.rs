@@ -1,5 +1,5 @@
-//! Power cuts around the commit: a voter that has locked a value must come back with its lock,
-//! whatever output of the commit was its last.
+//! Voters lose power while they commit. A voter that has locked a value must come back with its
+//! lock, no matter after which output of the commit the power was cut.
 
 use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::seal::Step;
@@ -22,8 +22,8 @@ const TARGET_ROUND: u64 = 1;
 pub enum Cut {
     /// Everybody, for less than a slot.
     All,
-    /// More than a third, for more than a round, while the others have heard of no prepare but
-    /// their own: they go on forging, and the end of their chain is not what is locked.
+    /// More than a third, for more than a round. The others have heard no prepare but their own.
+    /// They go on forging, so their chain grows beyond the locked block.
     Third,
 }
 
@@ -74,8 +74,8 @@ pub fn power(seed: &str, kind: NetworkKind, cut: Cut, outputs_left: u64) -> Powe
         world.schedule_crash(host, crash);
     }
     if cut == Cut::Third {
-        let to: Vec<bool> = (0..NODES).map(|host| !struck.contains(&host)).collect();
-        world.drop_votes(TARGET_SEAL_INDEX, Step::Prepare, to, slot_ms);
+        let others: Vec<bool> = (0..NODES).map(|host| !struck.contains(&host)).collect();
+        world.drop_votes(TARGET_SEAL_INDEX, Step::Prepare, others, slot_ms);
     }
     run_while(&mut world, end + 20_000, 500, |world| struck.clone().any(|host| is_up(world, host)));
     let down: Vec<usize> = struck.clone().filter(|host| !is_up(&world, *host)).collect();
@@ -86,13 +86,14 @@ pub fn power(seed: &str, kind: NetworkKind, cut: Cut, outputs_left: u64) -> Powe
     let locks: Vec<Lock> = down.iter().filter_map(|host| stored_lock(&world, *host)).collect();
     let votes_lost = world.votes_lost;
     world.run_until(world.now + down_ms);
-    let back = world.now;
+    let power_back_at = world.now;
     let finished_round = finished_round(&world, NODES - 1);
-    let late = back + 2 * round_ms;
-    let sealed =
-        run_while(&mut world, late, 500, |world| !all_sealed(world, 0..NODES, TARGET_SEAL_INDEX));
-    let took_ms = sealed.then_some(world.now - back);
-    let went_on = run_while(&mut world, late, 500, |world| {
+    let deadline = power_back_at + 2 * round_ms;
+    let sealed = run_while(&mut world, deadline, 500, |world| {
+        !all_sealed(world, 0..NODES, TARGET_SEAL_INDEX)
+    });
+    let took_ms = sealed.then_some(world.now - power_back_at);
+    let went_on = run_while(&mut world, deadline, 500, |world| {
         !all_sealed(world, 0..NODES, TARGET_SEAL_INDEX + 1)
     });
     let seal = seal_of(&world, 0, TARGET_SEAL_INDEX);
@@ -114,7 +115,7 @@ fn is_up(world: &World, host: usize) -> bool {
     world.hosts[host].node().is_some()
 }
 
-/// The last round with a block on a host's chain that is finished.
+/// The last finished round that has a block on a host's chain.
 fn finished_round(world: &World, host: usize) -> u64 {
     let mut chain = world.checks.oracle.ancestors(&world.checks.tips[host].hash);
     let finished = chain.find(|block| world.finish_time(block.round.0) < world.now);

@@ -191,8 +191,8 @@ fn restart(world: &mut World, listed: &Listed, hosts: usize, recovery: &mut Reco
     }
     recovery.restarts_ms = world.now - from;
     let until = world.now + 4 * recovery.round_ms;
-    let next = listed.checkpoint.index + 1;
-    let resumed = run_while(world, until, 500, |world| !all_sealed(world, 0..hosts, next));
+    let next_index = listed.checkpoint.index + 1;
+    let resumed = run_while(world, until, 500, |world| !all_sealed(world, 0..hosts, next_index));
     recovery.resumed_ms = resumed.then_some(world.now - from);
 }
 

@@ -26,7 +26,7 @@ pub struct Restored {
     pub restored: bool,
     /// Whether the backup was older than the host's last vote.
     pub older: bool,
-    /// How far the sign state was to be trusted in the end.
+    /// The protection of the host's sign state at the end.
     pub protection: ProtectionState,
     /// The rounds from the crash until the host signed a vote again. `None` if it never did.
     pub signs_after: Option<u64>,
@@ -69,19 +69,19 @@ pub fn restored(
         power: true,
         restore: true,
     });
-    let mut last = None;
+    let mut vote_before_crash = None;
     while world.now < until && world.hosts[RESTORED_HOST].disk.restore_count == 0 {
-        last = last_vote(&world.hosts[RESTORED_HOST].disk.signed);
+        vote_before_crash = last_vote(&world.hosts[RESTORED_HOST].disk.signed);
         world.run_until(world.now + 20);
     }
-    let older = backed_up < last;
+    let older = backed_up < vote_before_crash;
     let lost_at = world.now;
     let mut signs_after = None;
     while world.now < world.round_start_time(ROUNDS) && !world.checks.should_stop() {
         world.run_until(world.now + round_ms / 10);
         let signed = world.hosts[RESTORED_HOST].disk.signed;
         if signed.protection == ProtectionState::Proven
-            && last_vote(&signed) > last
+            && last_vote(&signed) > vote_before_crash
             && signs_after.is_none()
         {
             signs_after = Some((world.now - lost_at) / round_ms);

@@ -1,6 +1,6 @@
-//! A long outage. Each honest member has forged alone, and two of seven never vote, show a new
-//! heavy chain in each slot, and deliver none of its bodies. So a seal needs all five, whose forks
-//! are kept apart.
+//! Sealing must resume after a long outage, in which each honest member has forged alone. Two of
+//! the seven members are hostile: they never vote, announce a new heavy chain in each slot, and
+//! deliver none of its bodies. So a seal needs all five honest members, each on a fork of its own.
 
 use hypernode_core::types::hash::hash;
 
