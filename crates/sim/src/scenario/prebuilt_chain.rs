@@ -80,7 +80,9 @@ impl PrebuiltChain {
         let mut forgers: BTreeSet<(Round, PublicKey)> = BTreeSet::new();
         for block in &self.blocks {
             let header = &block.header.header;
-            weight += u64::from(forgers.insert((header.round, header.forger)));
+            // Each forger adds to the weight once in a round.
+            let is_first_in_round = forgers.insert((header.round, header.forger));
+            weight += u64::from(is_first_in_round);
             let point = block.header.point();
             let stored = StoredHeader {
                 header: block.header.clone(),

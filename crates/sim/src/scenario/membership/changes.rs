@@ -1,9 +1,9 @@
-//! A PoW ledger that registers and unregisters masternodes at random, and reaches some nodes late
-//! or never, while all machines run (`docs/protocol.md` §5, §6): every round has blocks and is
-//! sealed, whoever is registered. Now and then the members void one of them, or take that back.
+//! Masternodes register and unregister at random on a PoW ledger, which some nodes see late or
+//! never (`docs/protocol.md` §5, §6). Every round must have blocks and be sealed, whoever is
+//! registered. Now and then the members vote to void a member, or to reinstate one.
 //!
-//! All members are founders, so that their nodes run from the start. The ledger begins with nobody:
-//! the first one who registers there drops all others from the registry.
+//! All members are founders, so that their nodes run from the start. The ledger starts empty, so
+//! the first registration drops all other members from the registry.
 
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::decision::Decision;
@@ -42,7 +42,8 @@ pub struct Changes {
 /// Runs until a time. In every second block, a random member registers or unregisters.
 fn run_with_changes(world: &mut World, until: u64, rng: &mut Rng) {
     while world.now < until {
-        if rng.one_in(2) {
+        let has_change = rng.one_in(2);
+        if has_change {
             let host = rng.index(world.participants.nodes);
             let transaction = if world.ledger.book().has_node(host) {
                 Transaction::Unregister { owner: host, host }
@@ -69,32 +70,39 @@ fn pick_spare_host(world: &World, rng: &mut Rng) -> Option<usize> {
     let total: u64 = voters.iter().map(|voter| u64::from(voter.weight)).sum();
     let others =
         voters.iter().filter(|voter| world.participants.host_of(&voter.public_key) != Some(host));
-    let left: u64 = others.map(|voter| u64::from(voter.weight)).sum();
-    (3 * left > 2 * total).then_some(host)
+    let remaining: u64 = others.map(|voter| u64::from(voter.weight)).sum();
+    (3 * remaining > 2 * total).then_some(host)
 }
 
 /// Restarts the absent host when its time is up. If none is absent, may switch one off.
 fn rotate_absence(world: &mut World, away: &mut Option<(usize, u64)>, round: u64, rng: &mut Rng) {
-    if let Some((host, _)) = away.take_if(|(_, until)| round >= *until) {
-        return world.start_at(host, world.now);
+    if let Some((host, return_round)) = *away
+        && round >= return_round
+    {
+        *away = None;
+        world.start_at(host, world.now);
+        return;
     }
     if away.is_none()
         && round > 0
         && let Some(host) = pick_spare_host(world, rng)
     {
-        *away = Some((host, round + 1 + rng.below(AWAY_ROUNDS_MAX)));
+        let return_round = round + 1 + rng.below(AWAY_ROUNDS_MAX);
+        *away = Some((host, return_round));
         world.switch_off(host);
     }
 }
 
 /// In one round of three, all running hosts vote to void a member or, more often, to reinstate one.
 fn maybe_vote_on_voiding(world: &mut World, round: u64, rng: &mut Rng) {
-    if !rng.one_in(3) {
+    let holds_vote = rng.one_in(3);
+    if !holds_vote {
         return;
     }
-    let member = world.participants.address(rng.index(world.participants.nodes));
-    let decision =
-        if rng.one_in(3) { Decision::Void { member } } else { Decision::Unvoid { member } };
+    let target = rng.index(world.participants.nodes);
+    let member = world.participants.address(target);
+    let is_void = rng.one_in(3);
+    let decision = if is_void { Decision::Void { member } } else { Decision::Unvoid { member } };
     for host in 0..world.participants.nodes {
         if world.hosts[host].node().is_some() {
             world.vote(host, Round(round), decision, true);
@@ -127,18 +135,18 @@ pub fn changes(seed: &str, rounds: u64, absences: Absences) -> Changes {
         world.ledger.fund(host, 1 + host as u64 % 3);
     }
     world.start_mining(POW_BLOCK_INTERVAL_MS);
-    let mut orders = rng.fork("ledger");
+    let mut ledger_rng = rng.fork("ledger");
     let mut with_blocks = 0;
     let mut sealed = 0;
     let mut registries = 0;
     let mut electorates = 0;
     let mut voids = 0;
-    let mut opinions = rng.clone().fork("opinions");
+    let mut voting_rng = rng.clone().fork("opinions");
     let mut before = participants.anchor.state.clone();
     let mut away: Option<(usize, u64)> = None;
     for round in 0..rounds {
         let until = world.end_of_forging(round) + participants.network.clock.round_ms() / 2;
-        run_with_changes(&mut world, until, &mut orders);
+        run_with_changes(&mut world, until, &mut ledger_rng);
         let gone = away.map(|(host, _)| host);
         let remaining = (0..nodes).find(|host| Some(*host) != gone).unwrap_or(0);
         let chain = world.checks.oracle.chain(&world.checks.tips[remaining].hash);
@@ -151,7 +159,7 @@ pub fn changes(seed: &str, rounds: u64, absences: Absences) -> Changes {
             voids += usize::from(state.voids != before.voids);
             before = state;
         }
-        maybe_vote_on_voiding(&mut world, round, &mut opinions);
+        maybe_vote_on_voiding(&mut world, round, &mut voting_rng);
         if absences == Absences::OneAtATime {
             rotate_absence(&mut world, &mut away, round, &mut rng);
         }

@@ -1,9 +1,9 @@
-//! Members who drop and admit each other and change parameters by votes at random, while all
-//! machines run (`docs/protocol.md` §5): all have the same registry and parameters at each seal,
-//! and the network always goes on.
+//! Members vote at random to drop and admit each other and to change parameters, while all machines
+//! run (`docs/protocol.md` §5). All must have the same registry and parameters at each seal, and
+//! the network must always go on.
 //!
-//! All hosts are founders, so that their nodes run from the start. Up to a third of the weight
-//! votes for what it likes; the others agree on something in most rounds.
+//! All hosts are founders, so that their nodes run from the start. Fewer than a third of them each
+//! vote on a decision of their own. The others vote on a common decision, and mostly for it.
 
 use std::collections::BTreeSet;
 
@@ -58,15 +58,17 @@ pub fn decisions(seed: &str, kind: NetworkKind, rounds: u64) -> Decisions {
     let mut before = participants.anchor.state.clone();
     let mut shut_out = BTreeSet::new();
     for round in 0..rounds {
-        world.run_until(
-            world.round_start_time(round) + rng.below(participants.network.clock.round_ms() / 2),
-        );
-        let topic = random_decision(&participants, &mut rng);
+        let delay_ms = rng.below(participants.network.clock.round_ms() / 2);
+        world.run_until(world.round_start_time(round) + delay_ms);
+        let common_decision = random_decision(&participants, &mut rng);
         for host in 0..nodes {
-            let own =
-                if host < stubborn { random_decision(&participants, &mut rng) } else { topic };
+            let decision = if host < stubborn {
+                random_decision(&participants, &mut rng)
+            } else {
+                common_decision
+            };
             let is_for = rng.below(10) > 0;
-            world.vote(host, Round(round), own, is_for);
+            world.vote(host, Round(round), decision, is_for);
         }
         world.run_until(world.finish_time(round) + participants.network.clock.round_ms() / 2);
         let following = followers(&world);
@@ -125,8 +127,8 @@ fn count_empty_slots(world: &mut World, rounds: u64, shut_out: &BTreeSet<usize>)
     empty
 }
 
-/// The hosts that can follow the chain: on a private network the members by the newest seal, and on
-/// any other all.
+/// The hosts that can follow the chain. On a private network, these are the members as of the
+/// newest seal. On any other network, all hosts can.
 fn followers(world: &World) -> Vec<usize> {
     let is_private =
         world.participants.network.genesis_rules().is_some_and(|rules| rules.is_private());
@@ -140,7 +142,8 @@ fn followers(world: &World) -> Vec<usize> {
 /// Draws a decision: to admit, drop or rename a member, or to set a parameter, perhaps out of
 /// bounds.
 fn random_decision(participants: &Participants, rng: &mut Rng) -> Decision {
-    if rng.one_in(3) {
+    let sets_parameter = rng.one_in(3);
+    if sets_parameter {
         let parameter = Parameter::ALL[rng.index(Parameter::ALL.len())];
         let values = match parameter {
             Parameter::MessagesMax => [1, 100, 1_000],
@@ -155,10 +158,14 @@ fn random_decision(participants: &Participants, rng: &mut Rng) -> Decision {
             value: values[rng.index(3)],
         });
     }
-    let member = participants.address(rng.index(participants.nodes));
-    if rng.one_in(3) {
+    let target = rng.index(participants.nodes);
+    let member = participants.address(target);
+    let drops_member = rng.one_in(3);
+    if drops_member {
         return Decision::Drop { member };
     }
-    let name = Name::parse(["anna", "ben", "cleo"][rng.index(3)]).expect("short and plain");
-    Decision::Admit { member, name, weight: [1, 1, 2, 3][rng.index(4)] }
+    let name = ["anna", "ben", "cleo"][rng.index(3)];
+    let name = Name::parse(name).expect("short and plain");
+    let weight = [1, 1, 2, 3][rng.index(4)];
+    Decision::Admit { member, name, weight }
 }

@@ -49,11 +49,12 @@ impl AlertLog {
             if let Output::Note(Note::MemberAway { member, .. }) = output {
                 self.away_reports.push((event.time, event.host, *member));
             } else if let Output::Persist(batch) = output {
-                let is_about = batch.0.keys().any(|(table, _)| *table == Table::Watched);
-                self.disk_writes += usize::from(is_about);
+                let writes_watched = batch.0.keys().any(|(table, _)| *table == Table::Watched);
+                self.disk_writes += usize::from(writes_watched);
             } else if let Output::Send { peers, message } = output {
-                let is_about = matches!(&**message, PeerMessage::Watch(_));
-                self.frames_sent += if is_about { peers.len() } else { 0 };
+                if matches!(&**message, PeerMessage::Watch(_)) {
+                    self.frames_sent += peers.len();
+                }
             } else if let Output::Reply {
                 id: ALERT_POLL_REQUEST,
                 answer: Answer::Watched(notices),
@@ -71,8 +72,8 @@ impl Friends {
         let spec = NetworkSpec { kind, beats_every_round: false, ..small_spec(nodes) };
         let mut world = honest_network(seed, &spec);
         let alert_log: Rc<RefCell<AlertLog>> = Rc::default();
-        let taken = alert_log.clone();
-        world.event_observer = Some(Box::new(move |event| taken.borrow_mut().record(event)));
+        let observer_log = alert_log.clone();
+        world.event_observer = Some(Box::new(move |event| observer_log.borrow_mut().record(event)));
         let mut friends = Friends { world, writers: writers.iter().copied().collect(), alert_log };
         friends.pass(60 * 60);
         friends
@@ -87,8 +88,8 @@ impl Friends {
     pub fn pass(&mut self, seconds: u64) {
         let until = self.world.now + seconds * 1000;
         while self.world.now < until {
-            let next = (self.world.now + POLL_MS).min(until);
-            self.world.run_until(next);
+            let next_poll = (self.world.now + POLL_MS).min(until);
+            self.world.run_until(next_poll);
             for host in self.writers.clone() {
                 if self.world.hosts[host].node().is_none() {
                     continue;

@@ -1,6 +1,6 @@
-//! Members whose addresses change and whose ports are closed, and hostile members that lie about
-//! both (`docs/protocol.md` §18). A test says what happens, and looks at who is connected and what
-//! was dialled.
+//! Members have addresses that change and ports that are closed, and hostile members lie about both
+//! (`docs/protocol.md` §18). A test causes events, and checks who is connected and which addresses
+//! were dialled.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

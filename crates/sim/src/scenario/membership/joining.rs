@@ -29,8 +29,8 @@ use crate::world::World;
 const SECOND_MS: u64 = 1_000;
 const ROUND_MS: u64 = 60_000;
 
-/// A network whose first hosts are the founders. The others have not asked to join yet. They are
-/// friends, since one joins a coin on its ledger.
+/// A network whose first hosts are the founders. The others have not asked to join yet. It is a
+/// network of friends, because the members of a coin join through its ledger instead.
 struct JoiningNetwork {
     world: World,
 }
@@ -102,7 +102,7 @@ impl JoiningNetwork {
         self.world.vote(voter, self.world.round().unwrap_or_default(), decision, is_for);
     }
 
-    fn send_invitation_order(&mut self, member: usize, request: InvitationRequest) {
+    fn send_invitation_request(&mut self, member: usize, request: InvitationRequest) {
         let round = self.world.round().unwrap_or_default();
         self.world.send_request(member, round, Request::Invitation(Box::new(request)));
         self.run_for_ms(3 * SECOND_MS);
@@ -226,13 +226,13 @@ fn no_of_one_voter_in_four_is_only_its_own_and_a_second_one_declines() {
     village.run_for_ms(20 * SECOND_MS);
     assert_eq!(village.node(4).ready_peers().len(), 1);
     let invitation = village.ask_to_join(4);
-    village.send_invitation_order(1, InvitationRequest::Decline(invitation.key));
+    village.send_invitation_request(1, InvitationRequest::Decline(invitation.key));
     let told = village.admission(4);
     assert_eq!(
         (told.stage, told.no, told.needed),
         (JoinStage::Waiting, vec![village.address_text(1)], 3)
     );
-    village.send_invitation_order(2, InvitationRequest::Decline(invitation.key));
+    village.send_invitation_request(2, InvitationRequest::Decline(invitation.key));
     assert_eq!(village.health(4), (Health::Degraded, "join_declined".to_owned()));
     village.world.restart(0, SECOND_MS);
     village.run_for_ms(2 * ROUND_MS);
@@ -249,7 +249,7 @@ fn no_of_one_voter_in_four_is_only_its_own_and_a_second_one_declines() {
 fn revocation_is_told_after_restarts_and_only_to_its_newcomer_until_that_asks_again() {
     let mut village = JoiningNetwork::running("revoked", 1, 2);
     let invitation = village.ask_to_join(1);
-    village.send_invitation_order(0, InvitationRequest::Revoke(vec![invitation]));
+    village.send_invitation_request(0, InvitationRequest::Revoke(vec![invitation]));
     (0..2).for_each(|host| village.world.restart(host, SECOND_MS));
     village.run_for_ms(2 * ROUND_MS);
     let told = village.admission(1);

@@ -20,12 +20,13 @@ pub struct ListedOutage {
 
 impl Village {
     /// The outages that a running host lists, the oldest first.
-    pub fn listed_outages(&self, at: usize) -> Vec<ListedOutage> {
+    pub fn listed_outages(&self, observer: usize) -> Vec<ListedOutage> {
         let world = &self.world;
-        let observer = &world.hosts[at];
+        let observer = &world.hosts[observer];
         let node = observer.node().expect("the host runs");
         let now = observer.clock.now(world.now);
-        let second = |time: Timestamp| world.now.saturating_sub(now.wall.since(time)) / 1000;
+        let virtual_second =
+            |time: Timestamp| world.now.saturating_sub(now.wall.since(time)) / 1000;
         let mut listed = Vec::new();
         for (host, key) in world.participants.keys.iter().enumerate() {
             let address = world.participants.network.address_of(&key.public());
@@ -33,8 +34,8 @@ impl Village {
             for outage in histories.flat_map(|(_, history)| history.outages()) {
                 listed.push(ListedOutage {
                     host,
-                    from: second(outage.from),
-                    to: outage.to.map(second),
+                    from: virtual_second(outage.from),
+                    to: outage.to.map(virtual_second),
                     cause: outage.cause,
                     is_certain: outage.confirmed && outage.from_known && outage.to_known,
                 });

@@ -1,6 +1,6 @@
-//! Members decide on a parameter that the program of one of them does not know
-//! (`docs/protocol.md` §2). It says so in time, signs nothing from the first round on that has the
-//! parameter, blames nobody, and goes on by itself once it is updated.
+//! The members decide on a parameter that one member's old program does not know
+//! (`docs/protocol.md` §2). The old node must warn in time, sign nothing from the first round with
+//! that parameter on, blame nobody, and resume by itself once it is updated.
 
 use std::rc::Rc;
 
@@ -56,15 +56,17 @@ pub fn outdated(seed: &str, kind: NetworkKind) -> Outdated {
     (OLD_HOST + 1..HOSTS).for_each(|host| world.vote(host, Round(VOTE_ROUND), decision, true));
 
     run_to_middle(&mut world, FIRST_ROUND - 1);
-    let starts = world.participants.network.clock.start_of(Round(FIRST_ROUND), Default::default());
-    let said = world.status(OLD_HOST).expect("it runs").update.and_then(|update| update.since);
+    let first_round_start =
+        world.participants.network.clock.start_of(Round(FIRST_ROUND), Default::default());
+    let update_needed_at =
+        world.status(OLD_HOST).expect("it runs").update.and_then(|update| update.since);
     let has_sent = old_host_messages_since(&world, FIRST_ROUND - 1) > 0;
     world.run_until(world.round_start_time(FIRST_ROUND));
     let before = world.hosts[OLD_HOST].disk.signed;
     // On a coin's network a heartbeat earns shares, so it stops with the warning. Blocks go on.
     let has_forged = before.block.is_some_and(|block| block.round.0 == FIRST_ROUND - 1);
-    let goes_on = if kind == NetworkKind::Coin { has_forged } else { has_sent };
-    let warned = said == Some(starts) && goes_on;
+    let still_signed = if kind == NetworkKind::Coin { has_forged } else { has_sent };
+    let warned = update_needed_at == Some(first_round_start) && still_signed;
 
     run_to_middle(&mut world, UPDATE_ROUND);
     let after = world.hosts[OLD_HOST].disk.signed;

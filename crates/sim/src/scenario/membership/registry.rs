@@ -1,6 +1,6 @@
-//! A registry that some of the voters do not know yet and others are not in, while a tenth of them
-//! is silent (`docs/protocol.md` §5): seals come round after round, with the new registry as soon
-//! as enough know it, and with the present one until then.
+//! The ledger has a new registry. Some voters do not know it yet, others are not in it, and a tenth
+//! of them are silent (`docs/protocol.md` §5). Every round must still be sealed: with the new
+//! registry as soon as enough voters know it, and with the present registry until then.
 
 use hypernode_core::types::clock::SealIndex;
 use hypernode_core::types::rng::Rng;
@@ -62,8 +62,8 @@ pub fn late_registry(
     let mut sealed = 0;
     let running = OFFLINE_MEMBERS..NODES;
     for round in 0..ROUNDS {
-        let late = world.end_of_forging(round) + participants.network.clock.round_ms() / 2;
-        world.run_until(late);
+        let deadline = world.end_of_forging(round) + participants.network.clock.round_ms() / 2;
+        world.run_until(deadline);
         sealed += u64::from(all_sealed_round(&world, running.clone(), round));
     }
     let expected = world.ledger.book().registry();

@@ -64,37 +64,37 @@ pub fn vanish(seed: &str, kind: NetworkKind, nodes: usize, loss: u64) -> Vanishe
         }
     }));
     world.net.impairments.iter_mut().for_each(|impairments| impairments.loss_per_mille += loss);
-    let off = world.round_start_time(0) + 60 * MINUTE_MS;
-    world.run_until(off);
+    let off_at = world.round_start_time(0) + 60 * MINUTE_MS;
+    world.run_until(off_at);
     world.switch_off(VICTIM);
-    let on = off + 10 * MINUTE_MS;
-    world.run_until(on);
-    world.start_at(VICTIM, on);
-    let cut = on + 10 * MINUTE_MS;
-    world.run_until(cut);
+    let on_at = off_at + 10 * MINUTE_MS;
+    world.run_until(on_at);
+    world.start_at(VICTIM, on_at);
+    let cut_at = on_at + 10 * MINUTE_MS;
+    world.run_until(cut_at);
     // The victim is on the larger side. With equal halves, nobody could tell whose connection has
     // failed.
-    let few = nodes * 2 / 5;
-    world.partition(
-        &(0..nodes).map(|host| usize::from(host >= nodes - few)).collect::<Vec<_>>(),
-        true,
-    );
-    world.run_until(cut + 2 * MINUTE_MS);
+    let smaller_side = nodes - nodes * 2 / 5..nodes;
+    let sides: Vec<_> = (0..nodes).map(|host| usize::from(smaller_side.contains(&host))).collect();
+    world.partition(&sides, true);
+    world.run_until(cut_at + 2 * MINUTE_MS);
     let seen = seen.borrow();
-    let of_victim = seen.iter().filter(|report| report.is_about_victim && report.time < cut);
-    let noticed = of_victim.clone().filter(|report| report.is_away && report.time >= off);
-    let noticed_ms = noticed.map(|report| report.time - off);
+    let of_victim = seen.iter().filter(|report| report.is_about_victim && report.time < cut_at);
+    let noticed = of_victim.clone().filter(|report| report.is_away && report.time >= off_at);
+    let noticed_ms = noticed.map(|report| report.time - off_at);
     assert_eq!(noticed_ms.clone().count(), nodes - 1, "each of the others notices once");
-    let back = of_victim.filter(|report| !report.is_away && report.time >= on);
+    let back = of_victim.filter(|report| !report.is_away && report.time >= on_at);
 
     let alarms = seen.iter().filter(|report| report.is_away);
-    let false_alarms = alarms
-        .clone()
-        .filter(|report| report.time < cut && !(report.is_about_victim && report.time >= off));
-    let misled = alarms.filter(|report| report.time >= cut && report.reporter >= nodes - few);
+    let false_alarms = alarms.clone().filter(|report| {
+        let is_justified = report.is_about_victim && report.time >= off_at;
+        report.time < cut_at && !is_justified
+    });
+    let misled =
+        alarms.filter(|report| report.time >= cut_at && report.reporter >= smaller_side.start);
     Vanished {
         noticed_ms: (noticed_ms.clone().min().unwrap_or(0), noticed_ms.max().unwrap_or(0)),
-        back_ms: back.map(|report| report.time - on).max().unwrap_or(0),
+        back_ms: back.map(|report| report.time - on_at).max().unwrap_or(0),
         false_alarms: false_alarms.count(),
         misled: misled.count(),
         violations: world.checks.violations,

@@ -24,7 +24,7 @@ impl JoiningNetwork {
         self.world.status(host).unwrap().kept.is_some_and(|kept| kept.first_seal > SealIndex(0))
     }
 
-    /// Switches a host off, and gives it an empty disk with a sign state like this.
+    /// Switches a host off, and gives it an empty disk with a blank sign state of this protection.
     fn replace_disk(&mut self, host: usize, protection: ProtectionState) {
         self.world.switch_off(host);
         // The simulator overrides the sign state of any other host, as an attacker would.
