@@ -104,8 +104,8 @@ struct DeafHost {
 
 impl Script for DeafHost {
     fn hides(&mut self, _: PeerId, message: &PeerMessage, _: &ScriptContext) -> bool {
-        !message.votes().is_empty()
-            || self.ignores_seals && matches!(message, PeerMessage::Seals { .. })
+        let is_ignored_seal = self.ignores_seals && matches!(message, PeerMessage::Seals { .. });
+        !message.votes().is_empty() || is_ignored_seal
     }
 }
 

@@ -1,6 +1,6 @@
-//! A public network: three servers with a ledger, who are its founders and its readers, and boards
-//! without one. Owners register, sell and vanish, readers fail, and the restart keys step in
-//! (`docs/protocol.md` §2, §5).
+//! Tests of a public network. Three servers with a ledger are its founders and its readers, and the
+//! boards have no ledger. Owners register, sell and vanish, readers fail, and the holders of the
+//! restart keys step in (`docs/protocol.md` §2, §5).
 //!
 //! `TEST_SCALE=500 cargo sim drawn_public` runs a campaign.
 //!

@@ -65,18 +65,20 @@ fn write_latencies(world: &mut World, hosts: usize) -> Vec<u64> {
     world.net.set_latency(30);
     world.hosts.iter_mut().for_each(|host| host.flush_ms = 15);
     let mut rng = Rng::from_text("writes");
-    let mut waits = Vec::new();
+    let mut latencies = Vec::new();
     for _ in 0..100 {
-        world.run_until(world.now + 1_000 + rng.below(9_000));
-        waits.push(time_write_ms(world, rng.index(hosts)));
+        let pause_ms = 1_000 + rng.below(9_000);
+        world.run_until(world.now + pause_ms);
+        let writer = rng.index(hosts);
+        latencies.push(time_write_ms(world, writer));
     }
-    waits.sort_unstable();
+    latencies.sort_unstable();
     println!(
         "milliseconds by tenths: {:?}, longest {}",
-        waits.iter().step_by(10).collect::<Vec<_>>(),
-        waits[99]
+        latencies.iter().step_by(10).collect::<Vec<_>>(),
+        latencies[99]
     );
-    waits
+    latencies
 }
 
 #[test]

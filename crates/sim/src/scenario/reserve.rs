@@ -1,5 +1,5 @@
-//! How members get rid of one that writes too much: their disks keep a reserve, and their votes
-//! follow its seat.
+//! Tests of how members get rid of a member that writes too much. Their disks keep a reserve, and a
+//! vote to drop the writer still counts after it has changed its key.
 //!
 //! May import: `quick`, `quiet`.
 
@@ -52,7 +52,7 @@ fn run_seconds(world: &mut World, seconds: u64) {
     }
 }
 
-/// Lets the hog write every five seconds.
+/// Lets the heavy writer write every five seconds.
 fn flood(world: &mut World, rounds: u64) {
     for _ in 0..rounds * round_ms(world) / 5_000 {
         world.write_padded(HEAVY_WRITER, world.round().unwrap(), 1_000);
@@ -98,7 +98,8 @@ fn vote_out(world: &mut World, hosts: std::ops::Range<usize>, member: Address) {
         .for_each(|host| world.vote(host, world.round().unwrap(), Decision::Drop { member }, true));
 }
 
-/// Makes the hog's node forget what the others refuse, like a node that was changed or is too old.
+/// Makes the heavy writer's node forget what the others refuse, like a node that was modified or is
+/// too old.
 fn make_writer_ignore_refusals(world: &mut World) {
     for peer in (0..500).map(PeerId) {
         let message = Rc::new(PeerMessage::Reserve(RefusedAuthors::Nobody));
@@ -191,7 +192,8 @@ fn restart_with(world: &mut World, host: usize, keep: Keep, room: DiskPressure) 
     run_rounds(world, 1);
 }
 
-/// Tells these hosts at the same moment that their disks are outgrown, and lets the hog write on.
+/// Tells these hosts at the same moment that their disks are outgrown, and lets the heavy writer
+/// write on.
 fn outgrow_disks(world: &mut World, hosts: &[usize]) {
     hosts.iter().for_each(|host| restart_with(world, *host, Keep::Auto, DiskPressure::Exhausted));
     hosts.iter().for_each(|host| world.deliver(*host, Input::DiskOutgrown(true), 0));
@@ -258,9 +260,9 @@ fn vote_to_drop_a_member_follows_its_seat_to_a_new_key() {
     vote_out(&mut world, 0..1, former);
     for (number, named) in [(1, &board), (2, &new)] {
         let content = KeyReplacement::sign(Role::Board, number, [&cold, named], &id).to_text();
-        let order =
+        let request =
             WriteRequest { topic: cold_key::TOPIC.to_owned(), content, number: None, key: None };
-        world.send_request(HEAVY_WRITER, world.round().unwrap(), Request::Write(Box::new(order)));
+        world.send_request(HEAVY_WRITER, world.round().unwrap(), Request::Write(Box::new(request)));
     }
     run_rounds(&mut world, 6);
     assert!(is_member(&world, &present) && !is_member(&world, &former));

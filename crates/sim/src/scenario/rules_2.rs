@@ -1,5 +1,5 @@
-//! What else comes with rules 2: the switch, several decisions in one seal, long records, and
-//! private networks.
+//! Tests of the features of rules 2 that have no file of their own: the switch, several decisions
+//! in one seal, long records, and private networks.
 //!
 //! May import: `quick`, `quiet`.
 

@@ -123,7 +123,7 @@ pub(crate) fn short_slot_spec(nodes: usize, slots: u32) -> NetworkSpec {
     NetworkSpec { slots, slot_seconds: 20, ..small_spec(nodes) }
 }
 
-/// The first network of the seed that suits a scenario.
+/// Draws participants from the seed until `suits` accepts them.
 pub(crate) fn find_participants(
     seed: &str,
     spec: &NetworkSpec,
@@ -150,8 +150,8 @@ pub(crate) fn observed_world(
     let mut world = World::new(participants, Vec::new(), start, rng.fork("world"));
     world.start_ledger_of_founders();
     let notes = Rc::new(RefCell::new(Observations { keys, ..Observations::default() }));
-    let taken = notes.clone();
-    world.event_observer = Some(Box::new(move |seen| taken.borrow_mut().record(seen)));
+    let observer_notes = notes.clone();
+    world.event_observer = Some(Box::new(move |seen| observer_notes.borrow_mut().record(seen)));
     for host in absent..world.participants.nodes {
         let at = rng.below(WARM_UP_MS / 4);
         world.start_at(host, at);
@@ -174,14 +174,15 @@ pub(crate) fn first_proposer(participants: &Participants) -> usize {
 /// checks seals and disks.
 pub(crate) fn finish_and_check(world: &mut World, rounds: u64) {
     let clock = world.participants.network.clock;
-    let last = Round(rounds - 1);
+    let last_round = Round(rounds - 1);
     world.run_until(world.round_start_time(rounds) - clock.slot_ms / 2);
-    let late = world.round_start_time(rounds) + LAST_SEAL_GRACE_SLOTS * clock.slot_ms;
-    while world.now < late && !world.checks.should_stop() && !world.all_have_sealed(last) {
+    let deadline = world.round_start_time(rounds) + LAST_SEAL_GRACE_SLOTS * clock.slot_ms;
+    while world.now < deadline && !world.checks.should_stop() && !world.all_have_sealed(last_round)
+    {
         world.run_until(world.now + clock.slot_ms / 4);
     }
     if !world.checks.should_stop() {
-        world.check_seals(last);
+        world.check_seals(last_round);
         world.check_disks();
     }
 }
@@ -189,13 +190,16 @@ pub(crate) fn finish_and_check(world: &mut World, rounds: u64) {
 /// The seals of the first honest host, from genesis on.
 pub(crate) fn honest_seals(world: &World) -> Vec<Checkpoint> {
     let honest = world.hosts.iter().position(|host| host.honest);
-    let mut at =
+    let mut seal_id =
         honest.and_then(|host| world.checks.seals.newest_adopted(host)).map(Checkpoint::id);
-    let mut list = Vec::new();
-    while let Some(sealed) = at.and_then(|id| world.checks.oracle.seal_by_id(&id)) {
-        list.push(sealed.checkpoint);
-        at = (sealed.checkpoint.index > SealIndex::GENESIS).then_some(sealed.before);
+    let mut seals = Vec::new();
+    while let Some(sealed) = seal_id.and_then(|id| world.checks.oracle.seal_by_id(&id)) {
+        seals.push(sealed.checkpoint);
+        if sealed.checkpoint.index == SealIndex::GENESIS {
+            break;
+        }
+        seal_id = Some(sealed.before);
     }
-    list.reverse();
-    list
+    seals.reverse();
+    seals
 }

@@ -1,5 +1,5 @@
-//! What agreement costs when nothing goes wrong: how long after the last slot of a round its
-//! certificate is there, and the bytes of votes.
+//! Measures what agreement costs when nothing goes wrong: the time from the last slot of a round
+//! until hosts have its certificate, and the bytes of the votes.
 //!
 //! May import: no other scenario.
 
@@ -55,8 +55,8 @@ impl Sealing {
     }
 }
 
-/// What is simulated: hosts with links of `link_ms` one way and up to a fifth more, the main
-/// network's dial lists and length of a slot, no faults.
+/// The network to simulate. It has no faults, and the main network's dial lists and slot length. A
+/// link takes `link_ms` one way, and up to a fifth more.
 #[derive(Debug, Clone, Copy)]
 pub struct Trial {
     pub nodes: usize,
@@ -119,9 +119,10 @@ fn measure(
         if has_exact_clocks {
             world.hosts[host].clock = HostClock::exact(start);
         }
-        world.start_at(host, rng.below(5_000));
+        let start_time = rng.below(5_000);
+        world.start_at(host, start_time);
     }
-    let mut found = Sealing {
+    let mut result = Sealing {
         nodes: nodes as u64,
         first_ms: Vec::new(),
         half_ms: Vec::new(),
@@ -133,36 +134,36 @@ fn measure(
         votes: 0,
         violations: Vec::new(),
     };
-    let begin = world.now;
-    let last = world.settled_start_time(WARM_UP_ROUNDS + rounds);
-    let mut pass = |world: &mut World, until: u64| {
+    let run_start = world.now;
+    let run_end = world.settled_start_time(WARM_UP_ROUNDS + rounds);
+    let mut run_with_progress = |world: &mut World, until: u64| {
         while world.now < until {
             world.run_until(until.min(world.now + PROGRESS_INTERVAL_MS));
-            on_progress(100 * (world.now - begin) / (last - begin));
+            on_progress(100 * (world.now - run_start) / (run_end - run_start));
         }
     };
-    let lead = world.settled_start_time(WARM_UP_ROUNDS);
-    pass(&mut world, lead);
+    let warm_up_end = world.settled_start_time(WARM_UP_ROUNDS);
+    run_with_progress(&mut world, warm_up_end);
     let before = Traffic::sum(&world.traffic);
     for round in WARM_UP_ROUNDS..WARM_UP_ROUNDS + rounds {
         let end = world.finish_time(round);
         // Start measuring early, because a host whose clock is ahead ends the round early.
-        pass(&mut world, end - clock.slot_ms / 4);
+        run_with_progress(&mut world, end - clock.slot_ms / 4);
         let times = measure_seal_times(&mut world, nodes, Round(round), end);
-        found.first_ms.push(times.first().copied());
-        found.half_ms.push(times.get(nodes / 2).copied());
-        found.last_ms.push(times.get(nodes - 1).copied());
+        result.first_ms.push(times.first().copied());
+        result.half_ms.push(times.get(nodes / 2).copied());
+        result.last_ms.push(times.get(nodes - 1).copied());
     }
-    pass(&mut world, last);
+    run_with_progress(&mut world, run_end);
     let after = Traffic::sum(&world.traffic);
     let host_rounds = nodes as u64 * rounds;
-    found.votes = (after.votes_received - before.votes_received) / host_rounds;
-    found.vote_bytes = (voting_bytes(&after) - voting_bytes(&before)) / host_rounds;
-    found.bytes = (after.bytes_received() - before.bytes_received()) / host_rounds;
-    found.views = world.checks.seals.total_views();
-    found.seals = world.common_seal_index().0;
-    found.violations = world.checks.violations;
-    found
+    result.votes = (after.votes_received - before.votes_received) / host_rounds;
+    result.vote_bytes = (voting_bytes(&after) - voting_bytes(&before)) / host_rounds;
+    result.bytes = (after.bytes_received() - before.bytes_received()) / host_rounds;
+    result.views = world.checks.seals.total_views();
+    result.seals = world.common_seal_index().0;
+    result.violations = world.checks.violations;
+    result
 }
 
 /// The received bytes of votes, proposals and quorums.

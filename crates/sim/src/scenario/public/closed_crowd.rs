@@ -26,7 +26,7 @@ pub(super) fn launch(seed: &str, members: usize, open: usize, forge_peers_min: u
     launch_with_slots(seed, members, open, forge_peers_min, SLOT_MS)
 }
 
-/// The same, with slots of another length.
+/// Like [`launch`], with slots of `slot_ms`.
 pub(super) fn launch_with_slots(
     seed: &str,
     members: usize,

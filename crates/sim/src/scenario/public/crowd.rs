@@ -1,5 +1,6 @@
-//! A launch with more boards than the founders have room for. Until a seal has heard the boards,
-//! the founders are on everybody's dial list. So is a board that alone has registered an address.
+//! A network is launched with more boards than the founders accept connections from. Until a seal
+//! has heard the boards, the founders are on everybody's dial list. So is the only board that has
+//! registered an address.
 
 use hypernode_core::types::rng::Rng;
 

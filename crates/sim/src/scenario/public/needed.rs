@@ -9,15 +9,15 @@ use super::closed_crowd::launch;
 use super::stage::Stage;
 use crate::honest_network::all_sealed_round;
 
-/// Enough that a board is connected to only a few of them.
+/// So many voters that a board is connected to only a few of them.
 const VOTERS: usize = 40;
 const OPEN_PORTS: usize = 10;
-/// So many are just a quorum. The last of them loses its sign state.
+/// This many voters are just enough for a quorum. The last of them loses its sign state.
 const RUNNING: usize = 27;
 const NEEDED: usize = RUNNING - 1;
 
 impl Stage {
-    /// Leaves so many voters running, and starts the needed one again with an empty sign state.
+    /// Leaves `running` voters on, and restarts the needed voter with an empty sign state.
     fn without_sign_state(seed: &str, running: usize, protection: ProtectionState) -> Stage {
         let mut stage = launch(seed, VOTERS, OPEN_PORTS, 1);
         let others = (running - 1..VOTERS).filter(|host| *host != NEEDED);
@@ -29,7 +29,8 @@ impl Stage {
         stage
     }
 
-    /// The same after the board's own repair, which makes the key wait like a restored one.
+    /// Like `without_sign_state`, after the board's own repair, which makes the key wait like a
+    /// restored key.
     fn after_repair(seed: &str, running: usize) -> Stage {
         let missing = ProtectionState::Unproven(UnprovenReason::Missing);
         let mut stage = Stage::without_sign_state(seed, running, missing);

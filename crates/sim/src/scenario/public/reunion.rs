@@ -1,5 +1,5 @@
-//! The keepers follow the program's advice after lists that have reached only some nodes, and after
-//! readers have stopped.
+//! A trust list has reached only some nodes, or readers have stopped. The keepers follow the
+//! program's advice, which must get the network going again.
 
 use hypernode_core::contract::registry_status::StuckCause;
 use hypernode_core::node::Consent;
@@ -17,7 +17,7 @@ use crate::coin::readers::let_stopped_readers_sign;
 use crate::honest_network::all_sealed_round;
 use crate::participants::restart_keys;
 
-/// The node whose line is dead while the others get a list.
+/// The host whose internet is down while the others get a list.
 const APART: usize = 0;
 
 fn send_list(

@@ -53,7 +53,8 @@ impl Stage {
         let mut world = World::new(participants, Vec::new(), start, rng.fork("world"));
         for host in 0..members {
             world.ledger.register(host, 1);
-            world.start_at(host, rng.below(START_WINDOW_MS));
+            let start_time = rng.below(START_WINDOW_MS);
+            world.start_at(host, start_time);
         }
         world.hosts[..SERVERS].iter_mut().for_each(|host| host.ledger_view = LedgerView::True);
         world.start_mining(POW_BLOCK_INTERVAL_MS);

@@ -11,7 +11,7 @@ use crate::honest_network::all_sealed_round;
 use crate::router::Router;
 use crate::script::Script;
 
-/// More than the twelve that are all connected.
+/// More than twelve, so that the voters are not all connected to each other.
 const VOTERS: usize = 17;
 
 impl Stage {

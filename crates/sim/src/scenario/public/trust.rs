@@ -1,4 +1,5 @@
-//! A trust list voids a restart that some nodes hold. `coin/search.rs` tries all short stories.
+//! Tests in which a trust list voids a restart that some nodes hold. `coin/search.rs` tries all
+//! short sequences of such events.
 
 use hypernode_core::contract::event::Input;
 use hypernode_core::node::Consent;

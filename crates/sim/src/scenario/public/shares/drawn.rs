@@ -1,5 +1,5 @@
-//! Drawn networks with two holders that sign ahead, a mute voter, forks, a standstill, and a board
-//! that is off for so long that it has to jump.
+//! Tests of shares on random networks. Each has two holders that sign ahead, a mute voter, forks, a
+//! standstill, and a board that is off for so long that it has to jump.
 //!
 //! `TEST_SCALE=100 cargo sim --lib drawn_holders` runs 200 seeds.
 
@@ -170,7 +170,7 @@ impl Run {
         self.sealed_chain().chunk_by(|a, b| a.seal == b.seal).count() as u64
     }
 
-    /// Switches the absent board on again, once there are so many seals.
+    /// Switches the absent board on again once the chain names `seals` round seals.
     fn jump(&mut self, off_since: u64, seals: u64) {
         let round_ms = self.stage.round_ms();
         let deadline = self.stage.round() + 2 * SEALS_UNTIL_JUMP;
@@ -178,7 +178,8 @@ impl Run {
             // With a third silent voter, no seal can come until the board is back.
             if LAZY.into_iter().any(|host| self.stage.votes(host) && self.is_lucky(host)) {
                 self.switch_on(JUMPER, off_since);
-                return self.run_for(3 * round_ms);
+                self.run_for(3 * round_ms);
+                return;
             }
             assert!(self.stage.round() < deadline, "{}: seals have stopped", self.stage.seed);
             self.run_for(round_ms);
