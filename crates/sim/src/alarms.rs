@@ -8,14 +8,14 @@
 //! 2. An outage is reported to the owner within [`ALERT_DEADLINE_MS`], if it lasts that long and
 //!    has a *witness*: a watcher of the member that was connected to it. Member and witness have
 //!    been up for [`CONNECT_GRACE_MS`] before, and the witness stays up. So does the relay, if
-//!    their connection has one. A member that has said goodbye may be restarting, and gets
-//!    [`RESTART_GRACE_MS`] more. There is one exception. If no open port stays up, a witness does
-//!    not hear the earlier watchers that it cannot reach directly, and cannot know whether they
-//!    have sent an alert. If one of them fails too, it gets [`WAIT_PER_SILENT_WATCHER_MS`] more for
-//!    each.
-//! 3. An outage is reported only once, unless the second sender was down in between and could not
-//!    hear of the first alert. Or the first sender was, and no open port stays up: then the second
-//!    cannot learn that the first is back.
+//!    their connection has one. A member that has said goodbye may be restarting, so the deadline
+//!    is [`RESTART_GRACE_MS`] later. There is one exception. If no open port stays up, a witness
+//!    does not hear the earlier watchers that it cannot reach directly, and cannot know whether they
+//!    have sent an alert. If any of these watchers fails too, the witness may wait
+//!    [`WAIT_PER_SILENT_WATCHER_MS`] longer for each watcher that it does not hear.
+//! 3. An outage is reported only once. A second sender is excused if it was down in between, and
+//!    could not hear of the first alert. It is also excused if the first sender was down and no open
+//!    port stayed up, because it then cannot learn that the first sender is back.
 //! 4. When all have been up for [`CONNECT_GRACE_MS`], no node calls itself cut off, every two are
 //!    connected, and each has its watchers. So no outage escapes the second limit for lack of a
 //!    witness. `world/watch.rs` checks this one, since it looks into nodes.
@@ -140,12 +140,13 @@ impl AlertChecker {
         let Mail { at, by, to, subject_host: about, occasion } = mail;
         let member = &mut self.members[about];
         let is_alarm = occasion == Occasion::Away && to == about;
-        let before = if is_alarm { member.outage.last_alert.replace(mail) } else { None };
+        let previous_alert = if is_alarm { member.outage.last_alert.replace(mail) } else { None };
 
         let since = member.up_since.unwrap_or(member.outage.began);
         let is_stale = at >= since.max(self.checks_begin_at) + DETECTION_DELAY_MS_MAX;
         let is_up = member.up_since.is_some();
-        if is_stale && (occasion == Occasion::Away) == is_up {
+        let says_away = occasion == Occasion::Away;
+        if is_stale && says_away == is_up {
             let says = occasion.name();
             let state = if is_up { "up" } else { "down" };
             let seconds = (at - since) / 1000;
@@ -158,15 +159,15 @@ impl AlertChecker {
         if began < self.checks_begin_at {
             return None;
         }
-        let before = before?;
+        let previous_alert = previous_alert?;
+        let first = previous_alert.by;
         let has_stayed = |host: &usize| self.is_up_since(*host, began);
-        let can_know_of_first = has_stayed(&before.by) || open_ports.iter().any(has_stayed);
-        let is_duplicate = before.by == by || (has_stayed(&by) && can_know_of_first);
+        let can_know_of_first = has_stayed(&first) || open_ports.iter().any(has_stayed);
+        let is_duplicate = first == by || (has_stayed(&by) && can_know_of_first);
         if !is_duplicate {
             return None;
         }
-        let first = before.by;
-        let seconds = (at - before.at) / 1000;
+        let seconds = (at - previous_alert.at) / 1000;
         Some(format!(
             "told twice: tells the owner of host {to} what host {first} has told {seconds} s before"
         ))
@@ -186,16 +187,16 @@ impl AlertChecker {
         }
 
         let has_stayed = |host: &usize| self.is_up_long_enough(*host, began);
-        let due_witness = member.outage.witnesses.iter().find(|witness| {
+        let overdue_witness = member.outage.witnesses.iter().find(|witness| {
             let unheard = &witness.unheard;
             let may_wait = !unheard.iter().all(has_stayed) && !open_ports.iter().any(has_stayed);
             let wait_ms =
                 if may_wait { WAIT_PER_SILENT_WATCHER_MS * unheard.len() as u64 } else { 0 };
             has_stayed(&witness.watcher)
-                && witness.relay.iter().all(has_stayed)
+                && witness.relay.as_ref().is_none_or(has_stayed)
                 && now >= alert_deadline + wait_ms
         });
-        let watcher = due_witness?.watcher;
+        let watcher = overdue_witness?.watcher;
         self.members[host].outage.witnesses.clear();
         self.outages_checked += 1;
 

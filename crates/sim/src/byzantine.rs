@@ -123,12 +123,12 @@ impl Byzantine {
             }
             PeerMessage::Bodies { request: *request, bodies }
         } else if let PeerMessage::Want(ids) = &**message {
-            let mine = ids.iter().filter_map(|id| self.fabricated_txs.get(id));
-            let mine: Vec<Tx> = mine.cloned().collect();
-            if mine.is_empty() {
+            let fabricated: Vec<Tx> =
+                ids.iter().filter_map(|id| self.fabricated_txs.get(id)).cloned().collect();
+            if fabricated.is_empty() {
                 return None;
             }
-            PeerMessage::Messages(mine)
+            PeerMessage::Messages(fabricated)
         } else if let PeerMessage::NewBlock { header, .. } = &**message {
             // If the node saw a block that the wrapper has signed, it would conclude that its key
             // is in use elsewhere.
@@ -227,7 +227,8 @@ impl Byzantine {
         if let PeerMessage::NewBlock { header, .. } = &*message
             && header.header.forger == self.key.public()
         {
-            return self.tamper_with_block(peers, &message, header, view, out);
+            self.tamper_with_block(peers, &message, header, view, out);
+            return;
         }
         if let PeerMessage::Tip(tip) = &*message {
             if self.is_hidden(&tip.point.hash) {
@@ -235,7 +236,8 @@ impl Byzantine {
             }
             if self.misbehaviours.contains(&FaultKind::Lie) && !self.rng.one_in(3) {
                 let message = Rc::new(self.inflate_tip(tip));
-                return out.push(Output::Send { peers, message });
+                out.push(Output::Send { peers, message });
+                return;
             }
         }
         out.push(Output::Send { peers, message });
@@ -263,9 +265,9 @@ impl Byzantine {
         match self.choose_tactic(header, view) {
             BlockTactic::Honest => out.push(Output::Send { peers, message }),
             BlockTactic::SecondBlock(block) => {
-                let (one, two) = split_peers(peers);
-                out.push(Output::Send { peers: one, message });
-                out.push(Output::Send { peers: two, message: block });
+                let (first_half, second_half) = split_peers(peers);
+                out.push(Output::Send { peers: first_half, message });
+                out.push(Output::Send { peers: second_half, message: block });
             }
             BlockTactic::Replaced(message) => out.push(Output::Send { peers, message }),
             BlockTactic::Hidden { until: Some(at) } => self.delayed.push((at, peers, message)),
@@ -300,14 +302,15 @@ impl Byzantine {
             self.tactics.insert(hash, BlockTactic::Hidden { until: None });
             return BlockTactic::Hidden { until: None };
         }
-        let tactic = match misbehaviours.get(self.rng.index(misbehaviours.len().max(1))) {
+        let drawn_index = self.rng.index(misbehaviours.len().max(1));
+        let tactic = match misbehaviours.get(drawn_index) {
             Some(FaultKind::TwoBlocks) => self
                 .forge_replacement(header, BlockDefect::SecondBlock, view)
                 .map(BlockTactic::SecondBlock),
             Some(FaultKind::BadBlock) => {
-                let forgery =
+                let defect =
                     BlockDefect::FOR_OWN_SLOT[self.rng.index(BlockDefect::FOR_OWN_SLOT.len())];
-                self.forge_replacement(header, forgery, view).map(BlockTactic::Replaced)
+                self.forge_replacement(header, defect, view).map(BlockTactic::Replaced)
             }
             Some(FaultKind::Withhold) => match self.rng.below(3) {
                 0 => Some(BlockTactic::Hidden { until: None }),
@@ -329,10 +332,10 @@ impl Byzantine {
     /// Hides the last block of a round if the coalition plans a fork attack with it. Returns
     /// whether it did.
     fn hide_for_coalition(&mut self, header: &SignedHeader, view: &HostView) -> bool {
-        let last = header.header.slot.0 + 1 == view.participants.network.clock.slots;
+        let is_last_slot = header.header.slot.0 + 1 == view.participants.network.clock.slots;
         let plans_forks =
             self.misbehaviours.contains(&FaultKind::Byzantine) && self.voter.coalition.plans_forks;
-        if !last || !plans_forks {
+        if !is_last_slot || !plans_forks {
             return false;
         }
         let Some(Block { messages, .. }) = self.own_block(header, view) else { return false };
@@ -354,13 +357,14 @@ impl Byzantine {
     fn forge_replacement(
         &mut self,
         header: &SignedHeader,
-        forgery: BlockDefect,
+        defect: BlockDefect,
         view: &HostView,
     ) -> Option<Rc<PeerMessage>> {
         let block = self.own_block(header, view)?;
         let block =
-            forgery::corrupt_block(block, forgery, &self.key, view.participants, &mut self.rng);
-        Some(Rc::new(self.announce(block, forgery != BlockDefect::MissingBody)))
+            forgery::corrupt_block(block, defect, &self.key, view.participants, &mut self.rng);
+        let with_body = defect != BlockDefect::MissingBody;
+        Some(Rc::new(self.announce(block, with_body)))
     }
 
     fn announce(&mut self, block: Block, with_body: bool) -> PeerMessage {
@@ -387,10 +391,9 @@ impl Byzantine {
         peers: Vec<PeerId>,
         view: &HostView,
     ) -> Vec<Output> {
-        let pushes = [FaultKind::BadBlock, FaultKind::Stranger];
-        if peers.is_empty()
-            || !pushes.iter().any(|misbehaviour| self.misbehaviours.contains(misbehaviour))
-        {
+        let sends_unsolicited = self.misbehaviours.contains(&FaultKind::BadBlock)
+            || self.misbehaviours.contains(&FaultKind::Stranger);
+        if peers.is_empty() || !sends_unsolicited {
             return Vec::new();
         }
         let message = match self.rng.below(4) {
@@ -398,7 +401,8 @@ impl Byzantine {
                 let Some(block) = forgery::forge_out_of_turn(tip, &self.key, view) else {
                     return Vec::new();
                 };
-                self.announce(block, true)
+                let with_body = true;
+                self.announce(block, with_body)
             }
             2 => {
                 let message = forgery::inadmissible_tx(&self.key, view, &mut self.rng);

@@ -148,19 +148,19 @@ impl Coalition {
         std::mem::take(&mut self.shared.borrow_mut().is_attack_new)
     }
 
-    /// Returns what one member sends to its peers in the newest fork attack. `done` is the number
-    /// of the last attack that it took part in, so that it acts only once.
+    /// Returns what one member sends to its peers in the newest fork attack. `last_attack_number`
+    /// is the last attack that the member took part in, so that it acts only once in each.
     pub(crate) fn send_attack(
         &self,
         peers: &[PeerId],
-        done: &mut u64,
+        last_attack_number: &mut u64,
         view: &HostView,
     ) -> Vec<Output> {
         let Some(attack) = self.shared.borrow().attack.clone() else { return Vec::new() };
-        if *done >= attack.number || peers.is_empty() {
+        if *last_attack_number >= attack.number || peers.is_empty() {
             return Vec::new();
         }
-        *done = attack.number;
+        *last_attack_number = attack.number;
         let (with, without): (Vec<PeerId>, Vec<PeerId>) =
             peers.iter().partition(|peer| view.net.remote_host(**peer).is_multiple_of(2));
         let block = attack.block.clone();

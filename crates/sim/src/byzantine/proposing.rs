@@ -48,7 +48,8 @@ pub(crate) enum ProposerAttack {
     InvalidBlock,
     /// The proposer passes over the jurors' blocks that wait for a seal, and forges beside them.
     DropJurorsBlocks,
-    /// It copies the proposals of others into a later view of its own, where they are wrong.
+    /// The proposer copies the proposals of others into a later view of its own, where they are
+    /// wrong.
     CopyProposal,
 }
 
@@ -116,8 +117,10 @@ impl ByzantineProposer {
     /// Creates an inactive proposer with two to five random attacks.
     pub(crate) fn new(key: SecretKey, mut rng: Rng) -> ByzantineProposer {
         let all = ProposerAttack::ALL;
+        let attack_count = 2 + rng.index(4);
+        let attacks = (0..attack_count).map(|_| all[rng.index(all.len())]).collect();
         ByzantineProposer {
-            attacks: (0..2 + rng.index(4)).map(|_| all[rng.index(all.len())]).collect(),
+            attacks,
             key,
             rng,
             is_active: false,
@@ -211,7 +214,8 @@ impl ByzantineProposer {
         false
     }
 
-    /// Answers another voter's proposal with the same checkpoint, in the next view of this one.
+    /// Answers another voter's proposal by proposing its checkpoint again, in the next view in which
+    /// this host is the proposer.
     pub(crate) fn copy_proposal(
         &mut self,
         peer: PeerId,
@@ -220,18 +224,20 @@ impl ByzantineProposer {
     ) -> Option<Output> {
         let own = self.key.public();
         let Vote { index, view: number, voter, .. } = proposal.vote;
-        let copies = self.is_active && self.attacks.contains(&ProposerAttack::CopyProposal);
-        let is_worth_it = voter != own && number < COPIED_VIEWS_MAX;
-        if !copies || !is_worth_it || !view.oracle.may_propose_twice(index) {
+        let makes_copies = self.is_active && self.attacks.contains(&ProposerAttack::CopyProposal);
+        let is_copyable = voter != own && number < COPIED_VIEWS_MAX;
+        if !makes_copies || !is_copyable || !view.oracle.may_propose_twice(index) {
             return None;
         }
         let before = view.oracle.seals_at(index.checked_sub(1)?).next()?;
-        let mut later = (number + 1..).take(2 * before.state.voters.len());
-        let turn = later.find(|candidate| view.oracle.proposer(before, *candidate) == Some(own))?;
-        if self.copied.insert((index, number)) {
+        let mut later_views = (number + 1..).take(2 * before.state.voters.len());
+        let own_view =
+            later_views.find(|candidate| view.oracle.proposer(before, *candidate) == Some(own))?;
+        let is_first_copy = self.copied.insert((index, number));
+        if is_first_copy {
             *self.counts.entry(ProposerAttack::CopyProposal).or_default() += 1;
         }
-        let message = self.propose(proposal.checkpoint, turn, view);
+        let message = self.propose(proposal.checkpoint, own_view, view);
         Some(Output::Send { peers: vec![peer], message })
     }
 
@@ -246,8 +252,8 @@ impl ByzantineProposer {
         let before = view.oracle.seals_at(checkpoint.index.checked_sub(1)?).next()?;
         let Some(block) = block else {
             let attack = ProposerAttack::DropJurorsBlocks;
-            let drops = checkpoint.height > before.checkpoint.height;
-            if !drops || !self.attacks.contains(&attack) {
+            let has_blocks_to_drop = checkpoint.height > before.checkpoint.height;
+            if !has_blocks_to_drop || !self.attacks.contains(&attack) {
                 return None;
             }
             let block = self.forge_on_final(before, view)?;
@@ -262,7 +268,8 @@ impl ByzantineProposer {
             ProposerAttack::WithholdBlock => {
                 self.withheld_blocks.insert(checkpoint.block);
                 let bare = Offer { block: None, ..honest };
-                [if self.rng.one_in(2) { honest } else { bare.clone() }, bare]
+                let first_half = if self.rng.one_in(2) { honest } else { bare.clone() };
+                [first_half, bare]
             }
             ProposerAttack::WithholdProposal => {
                 let offer = Offer { checkpoint: None, ..honest };
@@ -307,8 +314,9 @@ impl ByzantineProposer {
                 }
             }
             ProposerAttack::FalseTime => {
-                let most = 2 * network.clock.slot_ms;
-                header.timestamp = Timestamp(header.timestamp.0 + self.rng.below(2 * most) - most);
+                let shift_ms_max = 2 * network.clock.slot_ms;
+                let drawn_ms = self.rng.below(2 * shift_ms_max);
+                header.timestamp = Timestamp(header.timestamp.0 + drawn_ms - shift_ms_max);
                 (header.round, header.slot) = network.clock.at(header.timestamp)?;
             }
             ProposerAttack::FalseSigner => {

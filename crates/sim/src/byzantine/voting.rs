@@ -62,8 +62,9 @@ impl ByzantineVoter {
             Strategy::Silent,
             Strategy::Honest,
         ];
+        let strategy_count = 1 + rng.index(3);
         let mut strategies: Vec<Strategy> =
-            (0..=rng.index(3)).map(|_| ALL[rng.index(ALL.len())]).collect();
+            (0..strategy_count).map(|_| ALL[rng.index(ALL.len())]).collect();
         if coalition.plans_forks {
             strategies = vec![Strategy::Honest];
         }
@@ -94,8 +95,8 @@ impl ByzantineVoter {
         message: &PeerMessage,
         view: &HostView,
     ) -> Vec<Output> {
-        let mut said = message.votes().to_vec();
-        for vote in said.iter_mut().filter(|vote| vote.step == Step::Propose) {
+        let mut peer_votes = message.votes().to_vec();
+        for vote in peer_votes.iter_mut().filter(|vote| vote.step == Step::Propose) {
             self.proposed_ids_by_index.entry(vote.index).or_default().extend(vote.value);
             vote.step = Step::Prepare;
         }
@@ -103,9 +104,13 @@ impl ByzantineVoter {
             return Vec::new();
         }
         let mut votes = Vec::new();
-        for vote in said.iter().filter(|vote| vote.step != Step::Propose && vote.value.is_some()) {
+        for vote in
+            peer_votes.iter().filter(|vote| vote.step != Step::Propose && vote.value.is_some())
+        {
             let step = (vote.index, vote.view, vote.step);
-            if self.echoed_votes.insert((peer, vote.index, vote.view, vote.step, vote.value)) {
+            let is_new =
+                self.echoed_votes.insert((peer, vote.index, vote.view, vote.step, vote.value));
+            if is_new {
                 votes.extend(self.coalition.sign_votes(step, vote.value, view));
             }
         }
@@ -130,14 +135,14 @@ impl ByzantineVoter {
     ) -> Vec<TimedSend> {
         let now = view.time;
         if let PeerMessage::Proposal(proposal) = &*message {
-            let own = proposal.vote.voter == self.key.public();
-            if own
+            let is_own = proposal.vote.voter == self.key.public();
+            if is_own
                 && proposal.prepared.is_none()
                 && self.coalition.plan_attack(proposal, &self.key, view)
             {
                 return Vec::new();
             }
-            if own && let Some(fresh) = self.propose_against_locks(proposal, view) {
+            if is_own && let Some(fresh) = self.propose_against_locks(proposal, view) {
                 return vec![(now, peers, Rc::new(fresh))];
             }
         }
@@ -153,19 +158,22 @@ impl ByzantineVoter {
         if strategy == Strategy::Silent {
             return Vec::new();
         }
-        match (&*message, strategy) {
-            (PeerMessage::Vote(vote), _) if vote.voter == own => {
+        match &*message {
+            PeerMessage::Vote(vote) if vote.voter == own => {
                 self.tamper_with_vote(strategy, peers, vote, view)
             }
-            (PeerMessage::Proposal(proposal), Strategy::TwoValues)
-                if proposal.vote.voter == own =>
+            PeerMessage::Proposal(proposal)
+                if strategy == Strategy::TwoValues && proposal.vote.voter == own =>
             {
                 let (one, two) = split_peers(peers.clone());
                 let other =
                     self.conflicting_proposal(proposal, view).map_or(message.clone(), Rc::new);
                 vec![(now, one, message.clone()), (now, two, other)]
             }
-            (PeerMessage::Proposal(_), Strategy::Withhold) if self.rng.one_in(2) => Vec::new(),
+            PeerMessage::Proposal(_) if strategy == Strategy::Withhold => {
+                let is_withheld = self.rng.one_in(2);
+                if is_withheld { Vec::new() } else { vec![(now, peers, message.clone())] }
+            }
             _ => vec![(now, peers, message.clone())],
         }
     }
@@ -215,9 +223,10 @@ impl ByzantineVoter {
         match self.rng.below(3) {
             0 if vote.value.is_some() => None,
             1 => Some(Hash([7; 32])),
-            _ => Some(
-                others.get(self.rng.index(others.len().max(1))).copied().unwrap_or(Hash([8; 32])),
-            ),
+            _ => {
+                let drawn_index = self.rng.index(others.len().max(1));
+                Some(others.get(drawn_index).copied().unwrap_or(Hash([8; 32])))
+            }
         }
     }
 
@@ -245,14 +254,14 @@ impl ByzantineVoter {
         view: &HostView,
     ) -> Option<PeerMessage> {
         let checkpoint = proposal.checkpoint;
-        let below = view.oracle.get(&checkpoint.block)?.previous;
+        let parent = view.oracle.get(&checkpoint.block)?.previous;
         if let Some(quick) = self.random_quick_seal(&checkpoint, view) {
             return Some(self.replace_proposal(proposal, quick, view));
         }
         let befores = view.oracle.seals_at(checkpoint.index.checked_sub(1)?);
-        let mut of_below = befores
-            .filter_map(|before| view.oracle.compute_checkpoint(&below, &before.checkpoint.id()));
-        let other = match of_below.next() {
+        let mut parent_checkpoints = befores
+            .filter_map(|before| view.oracle.compute_checkpoint(&parent, &before.checkpoint.id()));
+        let other = match parent_checkpoints.next() {
             Some(of_parent) if !self.rng.one_in(3) => of_parent,
             _ => Checkpoint { state: Hash([9; 32]), ..checkpoint },
         };
@@ -273,8 +282,10 @@ impl ByzantineVoter {
         let blocks = tables::headers(view.disk, before.checkpoint.height.next());
         let seals = blocks.filter_map(|(point, _)| view.oracle.quick_seals(&point.hash, before));
         let seals: Vec<Checkpoint> = seals.flatten().collect();
-        let seal = *seals.get(self.rng.index(seals.len().max(1)))?;
-        Some(if self.rng.one_in(2) { seal } else { Checkpoint { history: Hash([9; 32]), ..seal } })
+        let drawn_index = self.rng.index(seals.len().max(1));
+        let seal = *seals.get(drawn_index)?;
+        let keeps_history = self.rng.one_in(2);
+        Some(if keeps_history { seal } else { Checkpoint { history: Hash([9; 32]), ..seal } })
     }
 
     /// If the node proposes a prepared checkpoint again although a later round has finished,
