@@ -240,7 +240,8 @@ impl InvariantChecker {
             return;
         }
         if self.oracle.is_proposers_block(header) {
-            return self.on_proposers_block_sent(time, index, signed);
+            self.on_proposers_block_sent(time, index, signed);
+            return;
         }
         let round = header.round;
         let slot = header.slot;
@@ -299,8 +300,9 @@ impl InvariantChecker {
         let name = format!("a block of round {} slot {}", record.round, record.slot);
         // A process that starts after a clock step cannot know of it, so `clock_jump_seen_at` is
         // reset then.
-        let recent = host.clock_jump_seen_at.is_some_and(|at| time < at + clock.slot_ms * 9 / 10);
-        if recent {
+        let is_just_after_step =
+            host.clock_jump_seen_at.is_some_and(|at| time < at + clock.slot_ms * 9 / 10);
+        if is_just_after_step {
             let what = format!("signs {name} less than a slot after its clock was set");
             self.blame(time, index, what);
         }
@@ -328,8 +330,15 @@ impl InvariantChecker {
                 self.check_no_honest_peer_blamed(time, index, hosts, *key, *reason)
             }
             Note::PeerBanned { key, endpoint, reason, .. } => {
-                let at = hosts.iter().find(|host| host.endpoint == *endpoint).map(Host::public_key);
-                self.check_no_honest_peer_blamed(time, index, hosts, key.or(at), *reason);
+                let key_at_endpoint =
+                    hosts.iter().find(|host| host.endpoint == *endpoint).map(Host::public_key);
+                self.check_no_honest_peer_blamed(
+                    time,
+                    index,
+                    hosts,
+                    key.or(key_at_endpoint),
+                    *reason,
+                );
             }
             Note::MessageAccepted { id } => self.on_tx_accepted(time, index, &hosts[index], id),
             Note::Equivocation(Offence { kind, .. }) => match kind {
@@ -387,19 +396,25 @@ impl InvariantChecker {
         let mut honest = self.honest_blocks_by_slot.values().chain(&self.honest_proposers_blocks);
         let is_honest = honest.any(|hash| *hash == point.hash);
         // Where agreement is broken, each side refuses what the other builds.
-        let whole = self.seals.conflicting_indices().next().is_none();
-        let conflicting = matches!(why, Refusal::ConflictsWithSeal | Refusal::Seal);
+        let is_agreement_intact = self.seals.conflicting_indices().next().is_none();
+
         // A host that has halted over a restart knows none of the seals after it.
         let is_halted = hosts[index].node().is_some_and(|node| node.halted().is_some());
-        let conflicting = conflicting || *why == Refusal::UnknownSeal && is_halted;
-        let parted = conflicting && self.oracle.has_listed_checkpoint();
+        let is_seal_dispute = matches!(why, Refusal::ConflictsWithSeal | Refusal::Seal)
+            || (*why == Refusal::UnknownSeal && is_halted);
+        let is_parted_by_restart = is_seal_dispute && self.oracle.has_listed_checkpoint();
+
         // A forger that had not heard of the seal yet may have made a block that conflicts with it,
         // or that lies in the sealed round.
-        let closed = matches!(why, Refusal::ConflictsWithSeal | Refusal::RoundSealed);
+        let is_behind_seal = matches!(why, Refusal::ConflictsWithSeal | Refusal::RoundSealed);
         // A block of the chain that a listed checkpoint has ended may rest on a forgotten state.
-        let closed = closed || *why == Refusal::UnknownSeal && self.oracle.has_listed_checkpoint();
-        let closed = closed && self.held[index].is_excluded_by_seal(point, &self.oracle);
-        if is_honest && hosts[index].honest && whole && !parted && !closed {
+        let may_rest_on_forgotten_state =
+            *why == Refusal::UnknownSeal && self.oracle.has_listed_checkpoint();
+        let is_excluded = (is_behind_seal || may_rest_on_forgotten_state)
+            && self.held[index].is_excluded_by_seal(point, &self.oracle);
+
+        let is_excused = !is_agreement_intact || is_parted_by_restart || is_excluded;
+        if is_honest && hosts[index].honest && !is_excused {
             let what = format!("refuses block {} of an honest HN: {why}", point.hash);
             self.blame(time, index, what);
         }
@@ -427,7 +442,8 @@ impl InvariantChecker {
         // A host dates its own records by its peers' clocks if those are behind, even if its own is
         // right. Such a record is signed again later.
         let is_own_record = sender == host.key.public() && matches!(key, TxKey::Record { .. });
-        if round.next() < now && !is_own_record || round > now.next() {
+        let is_too_old = round.next() < now && !is_own_record;
+        if is_too_old || round > now.next() {
             let what = format!("takes a message out of its time: {key:?} in round {now}");
             self.blame(time, index, what);
         }

@@ -63,9 +63,12 @@ impl HeldBlocks {
 
     /// Adds a block whose ancestors were added before, unless it conflicts with the seal.
     fn insert(&mut self, block: &CheckedBlock) {
-        let closed = block.previous == self.sealed_block.hash && self.is_forbidden_child(block);
-        let on_base = block.point == self.sealed_block;
-        if on_base || self.sealed_and_descendants.contains(&block.previous) && !closed {
+        let is_forbidden =
+            block.previous == self.sealed_block.hash && self.is_forbidden_child(block);
+        let is_sealed_block = block.point == self.sealed_block;
+        if is_sealed_block
+            || (self.sealed_and_descendants.contains(&block.previous) && !is_forbidden)
+        {
             self.sealed_and_descendants.insert(block.point.hash);
             let weight = (block.weight, block.point.height.0);
             self.by_weight.entry(weight).or_default().insert(block.point.hash);
@@ -89,17 +92,18 @@ impl HeldBlocks {
             let is_held = self.sealed_and_descendants.contains(&self.sealed_block.hash);
             return is_held && !oracle.chain_contains(&self.sealed_block.hash, tip);
         }
-        let mut above = oracle.ancestors(&tip.hash);
-        let above = above.find(|block| block.point.height == self.sealed_block.height.next());
-        let closed = above.is_some_and(|block| self.is_forbidden_child(block));
-        closed || !oracle.chain_contains(&tip.hash, &self.sealed_block)
+        let child = oracle
+            .ancestors(&tip.hash)
+            .find(|block| block.point.height == self.sealed_block.height.next());
+        let has_forbidden_child = child.is_some_and(|block| self.is_forbidden_child(block));
+        has_forbidden_child || !oracle.chain_contains(&tip.hash, &self.sealed_block)
     }
 
     /// Like `conflicts_with_seal`, but also before the host has reported the sealed block.
     pub(super) fn is_excluded_by_seal(&self, block: &Point, oracle: &Oracle) -> bool {
         let sealed = &self.sealed_block;
         let is_below = block.height < sealed.height && oracle.get(&sealed.hash).is_some();
-        is_below && !oracle.chain_contains(&sealed.hash, block)
+        (is_below && !oracle.chain_contains(&sealed.hash, block))
             || self.conflicts_with_seal(block, oracle)
     }
 

@@ -1,4 +1,5 @@
-//! Checks that nothing leaves a host while a power cut could still take back what it rests on
+//! Checks that a host signs, acknowledges and sends its records only after its disk is flushed.
+//! Otherwise a power cut could undo writes that others already rely on
 //! (`docs/protocol/13-storage.md`).
 
 use hypernode_core::contract::event::{Answer, Output};

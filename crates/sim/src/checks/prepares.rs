@@ -1,10 +1,10 @@
-//! Checks, at the moment of signing, that a prepare is for a block on its voter's disk, and that this
-//! is the tip of the voter's own chain (`docs/protocol.md` §10) or a proposer's block that it may
-//! prepare (§24).
+//! Checks, at the moment of signing, that a prepare is for a block on its voter's disk. The block
+//! must be the tip of the voter's own chain (`docs/protocol.md` §10), or a proposer's block that the
+//! voter may prepare (§24).
 //!
-//! The moment of sending would be too late. A voter without peers sends its vote to the first one
-//! that connects, and a voter that has crashed repeats its last vote after the restart. Its chain
-//! has grown by then, but the vote is still valid.
+//! A check at the moment of sending would be too late. A voter without peers sends its vote to the
+//! first peer that connects, and a voter that has crashed repeats its last vote after the restart.
+//! Its chain has grown by then, but the vote is still valid.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -115,23 +115,23 @@ impl InvariantChecker {
         before: &ValidSeal,
         (view, value): (u32, Hash),
     ) -> bool {
-        let last = before.checkpoint.point();
+        let sealed_block = before.checkpoint.point();
         let now = host.clock.now(time).wall;
         let clock = self.participants.network.clock;
         // The parent, or the end of a sealed round, may force a later time than clocks allow.
         let forced = if before.checkpoint.is_quick() {
-            self.oracle.get(&last.hash).map_or(now, |parent| parent.timestamp)
+            self.oracle.get(&sealed_block.hash).map_or(now, |parent| parent.timestamp)
         } else {
             clock.start_of(before.checkpoint.round.next(), Slot(0))
         };
         let latest = now.plus(AHEAD_MS_MAX).max(forced);
-        let children = children_on(&host.disk, &last);
+        let children = children_on(&host.disk, &sealed_block);
         let blocks = children.iter().filter_map(|child| self.oracle.get(&child.hash));
         let allowed = blocks.filter(|block| {
             block.is_proposers()
                 && Some(block.forger) == self.oracle.proposer(before, view)
                 && (now.0 - clock.slot_ms..=latest.0).contains(&block.timestamp.0)
-                && (view >= SINGLE_STEP_FROM_VIEW || tips.contains(&last))
+                && (view >= SINGLE_STEP_FROM_VIEW || tips.contains(&sealed_block))
         });
         let seals = allowed.filter_map(|block| self.oracle.quick_seals(&block.point.hash, before));
         seals.flatten().any(|seal| seal.id() == value)

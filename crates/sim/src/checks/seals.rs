@@ -1,5 +1,5 @@
-//! Checks of seals: one checkpoint for an index, never taken back, of the right voters and the
-//! right state (`docs/protocol.md` §10).
+//! Checks the seals that hosts store (`docs/protocol.md` §10). Each index has only one checkpoint, no
+//! host takes a seal back, and each seal has the right voters and the right state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -135,7 +135,8 @@ impl InvariantChecker {
 
     fn on_seal_written(&mut self, time: u64, index: usize, host: &Host, value: &[u8]) {
         let Some(stored) = tables::parse::<StoredSeal>(value) else {
-            return self.blame(time, index, "writes a seal that cannot be read");
+            self.blame(time, index, "writes a seal that cannot be read");
+            return;
         };
         let checkpoint = *stored.checkpoint();
         let number = checkpoint.index;
@@ -148,7 +149,7 @@ impl InvariantChecker {
         }
 
         let held = self.seals.stored_by_host.entry(index).or_default();
-        let newest = held.last_key_value().is_none_or(|(newest, _)| *newest < number);
+        let is_newest = held.last_key_value().is_none_or(|(newest, _)| *newest < number);
         let replaced = held.insert(number, checkpoint);
         if host.honest && replaced.is_some_and(|replaced| replaced != checkpoint) {
             self.blame(time, index, format!("replaces seal {number}"));
@@ -156,7 +157,7 @@ impl InvariantChecker {
         if stored.is_certified() {
             self.check_certificate(time, index, host, &stored.seal);
         }
-        if newest {
+        if is_newest {
             self.held[index].set_seal(&checkpoint, host.lists_checkpoint(number), &self.oracle);
             self.held[index].is_quick_seal_new = checkpoint.is_quick();
         }
@@ -204,13 +205,14 @@ impl InvariantChecker {
         let id = seal.certificate.checkpoint.id();
         let ids =
             self.seals.certified.entry((host.followed_checkpoint(number), number)).or_default();
-        let first = ids.insert(id);
+        let is_new = ids.insert(id);
         self.seals.certified_blocks.insert(seal.certificate.checkpoint.block);
-        let conflict = first && ids.len() > 1;
-        if conflict && !self.seals.may_break_agreement {
+        let is_conflict = is_new && ids.len() > 1;
+        if is_conflict && !self.seals.may_break_agreement {
             self.blame(time, index, format!("two checkpoints for seal {number}"));
         }
-        if first && let CertificateVerdict::No(why) = self.oracle.add_certificate(&seal.certificate)
+        if is_new
+            && let CertificateVerdict::No(why) = self.oracle.add_certificate(&seal.certificate)
         {
             self.report_invalid_certificate(time, Some(index), &id, why);
         }
@@ -254,9 +256,9 @@ impl InvariantChecker {
                 self.blame(time, index, what);
             }
         }
-        let newest =
+        let is_newest =
             self.seals.newest_adopted_by_host.get(&index).is_none_or(|old| old.index < number);
-        if newest {
+        if is_newest {
             self.seals.newest_adopted_by_host.insert(index, checkpoint);
         }
     }
@@ -283,17 +285,17 @@ impl InvariantChecker {
         let is_below = height < Floor::of(&host.disk).height.0;
         let is_covered =
             snapshots(&host.disk, CALLS_TOPIC).any(|snapshot| height < snapshot.height.0);
-        let may_go = chained.is_some_and(|block| {
+        let may_be_pruned = chained.is_some_and(|block| {
             block.records.iter().all(|record| record.is_program_call && is_covered)
         });
         let is_evicted = host.retention.room != DiskPressure::Ample
             && pruned::records_evicted_below(&host.disk).is_some_and(|below| height < below.0);
-        if value.is_none() && is_below && (may_go || is_evicted) {
+        if value.is_none() && is_below && (may_be_pruned || is_evicted) {
             return;
         }
-        let same =
+        let is_sealed_block =
             chained.zip(record).is_some_and(|(block, record)| block.point.hash == record.hash);
-        if !same {
+        if !is_sealed_block {
             let what = format!("takes back height {height}, which seal {} covers", floor.index);
             self.blame(time, index, what);
         }
@@ -302,9 +304,9 @@ impl InvariantChecker {
     fn on_evidence_written(&mut self, time: u64, index: usize, host: &Host, value: &[u8]) {
         let Some(evidence) = tables::parse::<Evidence>(value) else { return };
         let offence = evidence.offence();
-        let good = evidence.is_proof()
+        let is_valid = evidence.is_proof()
             && evidence.is_signed(&self.participants.network, &self.participants.verifier);
-        if host.honest && (!good || self.honest.contains(&offence.offender)) {
+        if host.honest && (!is_valid || self.honest.contains(&offence.offender)) {
             let what = format!("keeps evidence of {} against an honest HN", offence.kind);
             self.blame(time, index, what);
         }
@@ -315,18 +317,18 @@ impl InvariantChecker {
         if host.honest && !self.is_proven_halt(value) {
             self.blame(time, index, "halts without a proof");
         }
-        let broken =
+        let may_disagree =
             self.seals.conflicting_indices().next().is_some() || self.seals.may_break_agreement;
         let reason = tables::parse::<HaltRecord>(value).map(|record| record.reason);
         let is_excused = self.hosts_allowed_to_halt.contains(&index)
             || reason.as_ref().is_some_and(|reason| self.is_caused_by_restart(reason));
-        if host.honest && !broken && !is_excused {
+        if host.honest && !may_disagree && !is_excused {
             let why = reason.map(|reason| reason.to_string()).unwrap_or_default();
             self.blame(time, index, format!("halts: {why}"));
         }
     }
 
-    /// Whether a halt is over a restart, and a seal that is really not on the chain of that restart.
+    /// Whether a host has halted because it holds a seal that really conflicts with a restart.
     fn is_caused_by_restart(&self, reason: &HaltReason) -> bool {
         let HaltReason::Listed { held, listed } = reason else { return false };
         let is_on_chain_of = |seal: &Checkpoint, later: &Checkpoint| {
@@ -371,29 +373,29 @@ impl InvariantChecker {
     pub(super) fn reload_seals(&mut self, time: u64, index: usize, host: &Host) {
         let rows = host.disk.rows(Table::Seals);
         let stored: Vec<StoredSeal> = rows.filter_map(|(_, row)| tables::parse(row)).collect();
-        let now: BTreeMap<SealIndex, Checkpoint> =
+        let on_disk: BTreeMap<SealIndex, Checkpoint> =
             stored.iter().map(|seal| (seal.checkpoint().index, *seal.checkpoint())).collect();
         for seal in stored.iter().filter(|seal| seal.is_certified()) {
             self.check_certificate(time, index, host, &seal.seal);
             let view = seal.seal.certificate.view;
             self.seals.decided.entry(seal.checkpoint().id()).or_insert((view, time));
         }
-        let before = self.seals.stored_by_host.insert(index, now.clone()).unwrap_or_default();
-        let restores =
+        let before = self.seals.stored_by_host.insert(index, on_disk.clone()).unwrap_or_default();
+        let restores_before =
             self.seals.restore_counts.insert(index, host.disk.restore_count).unwrap_or_default();
-        let restored = restores != host.disk.restore_count;
-        if !restored && before.iter().any(|(number, seal)| now.get(number) != Some(seal)) {
+        let was_restored = restores_before != host.disk.restore_count;
+        if !was_restored && before.iter().any(|(number, seal)| on_disk.get(number) != Some(seal)) {
             self.blame(time, index, "has lost a seal over a restart");
         }
         let adopted = host.disk.rows(Table::States).filter_map(|(key, _)| {
             let number = SealIndex::from_be_bytes(key.as_slice().try_into().ok()?);
-            now.get(&number).copied()
+            on_disk.get(&number).copied()
         });
         match adopted.last() {
             Some(checkpoint) => self.seals.newest_adopted_by_host.insert(index, checkpoint),
             None => self.seals.newest_adopted_by_host.remove(&index),
         };
-        if let Some((_, newest)) = now.last_key_value() {
+        if let Some((_, newest)) = on_disk.last_key_value() {
             self.held[index].set_seal(newest, host.lists_checkpoint(newest.index), &self.oracle);
             self.held[index].is_quick_seal_new = newest.is_quick();
         }
