@@ -76,8 +76,9 @@ impl fmt::Display for Outage {
 pub fn run_closed_ports(seed: &str, nodes: Option<u32>, rounds: Option<u32>) -> ClosedPortsReport {
     let mut rng = Rng::from_text(&format!("closed ports {seed}"));
     // The lower of two draws, since most networks of friends are small.
-    let drawn = [(); 2].map(|()| 2 + rng.below_u32(CLOSED_PORTS_NODES_MAX - 1));
-    let nodes = nodes.unwrap_or(drawn[0].min(drawn[1] + 1));
+    let first_draw = 2 + rng.below_u32(CLOSED_PORTS_NODES_MAX - 1);
+    let second_draw = 2 + rng.below_u32(CLOSED_PORTS_NODES_MAX - 1);
+    let nodes = nodes.unwrap_or(first_draw.min(second_draw + 1));
     assert!((2..=CLOSED_PORTS_NODES_MAX).contains(&nodes), "{nodes} members with closed ports");
     let rounds = rounds.unwrap_or(ROUNDS);
     let uses_friends_preset = !NetworkKind::draw_is_older(&mut rng);
@@ -106,19 +107,19 @@ pub fn run_closed_ports(seed: &str, nodes: Option<u32>, rounds: Option<u32>) -> 
 /// Outages until `end`, with calm times between them. A third of them overlap with the outage of
 /// another host.
 fn draw_outages(hosts: usize, end: u64, rng: &mut Rng) -> Vec<Outage> {
-    let last = end.saturating_sub(OUTAGE_GAP_SECONDS);
+    let latest_end = end.saturating_sub(OUTAGE_GAP_SECONDS);
     let mut outages = Vec::new();
     let mut from = WARM_UP_SECONDS + rng.below(60);
-    while from < last {
+    while from < latest_end {
         // Prefer the founder, because the others depend on its open port.
         let host = if rng.one_in(4) { 0 } else { rng.index(hosts) };
-        let first = draw_outage(host, from, last, rng);
+        let first = draw_outage(host, from, latest_end, rng);
         outages.push(first);
         let mut until = first.until;
         if rng.one_in(3) {
             let other = (host + 1 + rng.index(hosts - 1)) % hosts;
-            let later = if rng.one_in(3) { 0 } else { rng.below(first.until - from) };
-            let second = draw_outage(other, from + later, last, rng);
+            let delay = if rng.one_in(3) { 0 } else { rng.below(first.until - from) };
+            let second = draw_outage(other, from + delay, latest_end, rng);
             outages.push(second);
             until = until.max(second.until);
         }
@@ -127,8 +128,8 @@ fn draw_outages(hosts: usize, end: u64, rng: &mut Rng) -> Vec<Outage> {
     outages
 }
 
-/// An outage that begins at second `from`, and ends at second `last` at the latest.
-fn draw_outage(host: usize, from: u64, last: u64, rng: &mut Rng) -> Outage {
+/// An outage that begins at second `from`, and is over by second `latest_end`.
+fn draw_outage(host: usize, from: u64, latest_end: u64, rng: &mut Rng) -> Outage {
     let causes = [
         OutageCause::PowerCut,
         OutageCause::PowerCut,
@@ -137,8 +138,9 @@ fn draw_outage(host: usize, from: u64, last: u64, rng: &mut Rng) -> Outage {
         OutageCause::Stop,
     ];
     let longest = OUTAGE_SECONDS[rng.index(OUTAGE_SECONDS.len())];
-    let until = (from + longest - rng.below(longest / 2)).min(last);
-    Outage { host, cause: causes[rng.index(causes.len())], from, until }
+    let until = (from + longest - rng.below(longest / 2)).min(latest_end);
+    let cause = causes[rng.index(causes.len())];
+    Outage { host, cause, from, until }
 }
 
 /// Runs the network until second `end`, with these outages and a write every few minutes.
@@ -153,7 +155,8 @@ fn run_outages(village: &mut Village, outages: &[Outage], end: u64, rng: &mut Rn
             }
         }
         if rng.one_in(300) {
-            village.write(rng.index(village.world.hosts.len()));
+            let writer = rng.index(village.world.hosts.len());
+            village.write(writer);
         }
         village.pass(1);
     }

@@ -1,5 +1,5 @@
-//! Runs of a coin's network: the ordinary faults meet a ledger, and people who register, sell and
-//! follow the program's advice.
+//! Simulates a coin's network. Besides the ordinary faults, a run has a PoW ledger, and people who
+//! register nodes, sell their collateral and follow the program's advice.
 //!
 //! | part | file |
 //! |---|---|
@@ -15,8 +15,9 @@
 //! | who has run, and so must have earned | `coin/attendance.rs` |
 //! | whether the payouts are right | `coin/money.rs` |
 //!
-//! A run has a launch, then the rounds with faults, and then as many as the network and its people
-//! need to settle. `coin/search.rs` draws nothing, but tries all short sequences of slips.
+//! A run has a launch, then the rounds with faults, and then as many rounds as the network and its
+//! people need to settle. `coin/search.rs` draws nothing at random, but tries all short sequences of
+//! mistakes.
 
 pub(crate) mod attendance;
 pub(crate) mod commands;
@@ -71,7 +72,7 @@ const SETTLING_ROUNDS_MAX: u64 = 50;
 const RUNS_AFTER_HEALING_MAX: usize = 2;
 /// A network has settled when nothing is wrong with it for so many rounds.
 const SETTLED_ROUNDS: u64 = 3;
-/// The reasons that no node may give in the end.
+/// The codes of status reasons that no node may still report when the network has settled.
 const LASTING_TROUBLES: [&str; 8] = [
     "halted",
     "not_heard",
@@ -170,7 +171,8 @@ fn run_plan(options: &Options, plan: Vec<Fault>) -> CoinReport {
     let start = Timestamp(participants.network.clock.origin.0 - WARM_UP_MS);
     let mut world = World::new(participants, plan.clone(), start, rng.fork("world"));
     draw_machines(&mut world, &story, &mut options.rng().fork("machines"));
-    world.voters_for_polling = options.rng().fork("polling").one_in(3).then_some(1);
+    let lowers_polling_threshold = options.rng().fork("polling").one_in(3);
+    world.voters_for_polling = lowers_polling_threshold.then_some(1);
     story.launch(&mut world, &mut rng.fork("starts"));
     world.start_mining(POW_BLOCK_INTERVAL_MS);
     world.schedule_task(WARM_UP_MS, Task::Inspect);
@@ -188,7 +190,8 @@ fn run_plan(options: &Options, plan: Vec<Fault>) -> CoinReport {
         world,
     };
     run.run_until(healing_time(options));
-    if run.settle() {
+    let has_settled = run.settle();
+    if has_settled {
         run.check();
     }
 
@@ -211,10 +214,10 @@ fn draw_participants(story: &Story, hosts: usize, rng: &mut Rng) -> Participants
         tests_per_slot: 1,
         ..NetworkSpec::new(story.founders)
     };
-    let mut edits = vec![
-        ("depth = 2", format!("depth = {}", 2 + rng.below(5))),
-        ("step = 1", format!("step = {}", [1, 1, 4, 10][rng.index(4)])),
-    ];
+    let depth = 2 + rng.below(5);
+    let step = [1, 1, 4, 10][rng.index(4)];
+    let mut edits =
+        vec![("depth = 2", format!("depth = {depth}")), ("step = 1", format!("step = {step}"))];
     if story.has_older_revision {
         edits.push(("revision = 1", "revision = 0".to_owned()));
     }

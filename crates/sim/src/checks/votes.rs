@@ -249,18 +249,19 @@ impl InvariantChecker {
         }
         let values = self.votes.sent_values.entry(position).or_default();
         values.insert(vote.value);
-        let votes = values.len();
+        let value_count = values.len();
         let is_unguarded = vote.step == Step::Propose && self.oracle.may_propose_twice(vote.index);
         if !self.honest.contains(&vote.voter) || is_unguarded {
             return;
         }
         let name = format!("the {:?} of seal {} view {}", vote.step, vote.index, vote.view);
-        if votes > 1 {
+        if value_count > 1 {
             self.blame(time, index, format!("{name} has two values of one honest voter"));
         }
         let record = self.votes.in_sign_state.get(&position).copied();
         let Some(record) = record.filter(|record| record.value == vote.value) else {
-            return self.blame(time, index, format!("{name} is sent and not guarded"));
+            self.blame(time, index, format!("{name} is sent and not guarded"));
+            return;
         };
         let Some(voter) = hosts.iter().position(|host| host.public_key() == vote.voter) else {
             return;
@@ -292,9 +293,9 @@ impl InvariantChecker {
             proposed.get_or_insert_default().extend(views);
         }
         let proposed = proposed.ok_or("for what nobody has proposed")?;
-        let free = record.lock.is_none_or(|lock| lock.value == value);
+        let lock_allows_value = record.lock.is_none_or(|lock| lock.value == value);
         let mut why = "against its lock";
-        if free && proposed.contains(&None) {
+        if lock_allows_value && proposed.contains(&None) {
             let position = (host.public_key(), record.index, record.view, Step::Prepare);
             if self.votes.valid_prepares.get(&position) == Some(&true) {
                 return Ok(());
@@ -303,11 +304,11 @@ impl InvariantChecker {
         }
         for view in proposed.iter().copied().flatten().filter(|view| *view < record.view) {
             let lists = self.oracle.voters_of(record.index);
-            let rests = lists.iter().any(|voters| {
+            let has_quorum = lists.iter().any(|voters| {
                 self.votes.has_prepare_quorum(record.index, view, value, voters, None)
             });
             let unlocked = record.lock.is_none_or(|lock| lock.value == value || lock.view <= view);
-            if rests && unlocked || lists.is_empty() {
+            if (has_quorum && unlocked) || lists.is_empty() {
                 return Ok(());
             }
         }
@@ -369,7 +370,7 @@ fn has_stored_quorum(host: &Host, record: &VoteRecord) -> bool {
     record.value.is_none_or(|value| {
         host.disk.prepare_quorum(record.index).is_some_and(|quorum| {
             quorum.view > record.view
-                || quorum.view == record.view && quorum.checkpoint.id() == value
+                || (quorum.view == record.view && quorum.checkpoint.id() == value)
         })
     })
 }

@@ -1,7 +1,8 @@
 //! Checks that a registered board which ran and was connected has its shares while the chain grew.
 //!
-//! The world notes from time to time which hosts have no trouble. If such a host forged a block of the
-//! sealed chain late in a round, then each of the others must be heard in that round.
+//! The world notes from time to time which hosts have no trouble. If such a host forged a block of
+//! the sealed chain late in a round, then the round's blocks must show a block or a message of every
+//! other host without trouble.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -138,7 +139,7 @@ fn is_well(world: &World, index: usize, since: u64) -> bool {
     let has_clock = !host.clock.is_wall_clock_wrong()
         && host.clock_jump_seen_at.is_none_or(|at| at < since)
         && world.silence_excused_until(index, since).is_none();
-    // Such a host rightly sends no heartbeats.
+    // A host that has voted for a later seal than the open one rightly sends no heartbeats.
     let open = world.checks.seals.next_seal_index(index);
     let has_voted_ahead = host.disk.signed.vote.is_some_and(|vote| vote.index > open);
     !has_voted_ahead && is_connected && !is_impaired && !is_cut && has_clock && !host.disk.full

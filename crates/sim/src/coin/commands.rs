@@ -1,5 +1,5 @@
-//! `network restart` and `network trust` beside a simulated node. They call what the routes of these
-//! commands call.
+//! The commands `network restart` and `network trust`, run beside a simulated node. They call the
+//! functions of the node that the real commands reach through their routes.
 
 use std::fmt;
 
@@ -106,11 +106,11 @@ impl<'a> Call<'a> {
                 Ok(Signed::Restart(Box::new(restart)))
             }
             Err(RestartRefusal::NeedsList) if given.is_none() => self.trust(world, |_| {}),
-            Err(objection) => {
-                if objection == RestartRefusal::NoBlock {
+            Err(refusal) => {
+                if refusal == RestartRefusal::NoBlock {
                     world.request_blocking(self.host, Request::ForgeAlone);
                 }
-                Err(Refusal::Restart(objection))
+                Err(Refusal::Restart(refusal))
             }
         }
     }

@@ -1,9 +1,9 @@
 //! What the keepers of the restart keys do in a drawn run: they replace readers and keys, and bring
 //! the seals back as `way_out.rs` describes.
 //!
-//! They take their time, and pass a file from one keeper to the next. While the faults last, they
-//! also slip: a node loses its power just when it should pass a restart on, or two of them send one
-//! each. Once all is healed, two runs of their command must be enough.
+//! The keepers take their time, and pass a file from one keeper to the next. While the faults last,
+//! mishaps occur too: a node loses its power just when it should pass a restart on, or two keepers
+//! each send a restart. Once all is healed, two runs of their command must be enough.
 
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::network::trust_list::SignedList;
@@ -31,7 +31,7 @@ pub(super) struct Keepers {
     way_out: WayOut,
     /// The keys with which they sign.
     keys: Vec<SecretKey>,
-    /// Until when nobody looks.
+    /// No keeper looks at a node before this time.
     away_until: u64,
     /// What the first keeper has signed, on its way to the second.
     half_signed: Option<Remedy>,
@@ -46,7 +46,7 @@ pub(super) struct Keepers {
     wants_to_void: bool,
     /// The keepers' nodes that have lost their power, each with the time at which it comes back.
     power_cuts: Vec<(usize, u64)>,
-    /// The end of the time in which they slip.
+    /// From this time on, the keepers make no more mistakes.
     careful_from: u64,
     /// When their command has sent something.
     pub runs: Vec<u64>,
@@ -145,14 +145,14 @@ impl Keepers {
         world.now < since + SLOW_KEEPERS_ROUNDS * ROUND_MS
     }
 
-    /// Sends a list again beside a node that has missed it. Returns whether there was one.
+    /// Sends a list again beside a node that has missed it. Returns whether it sent a list.
     fn repeat_list(&self, world: &mut World, host: usize, log: &mut Log) -> bool {
         let number = node_of(world, host).network().list_number();
         let Some(missed) = self.lists.iter().find(|signed| signed.list.number > number) else {
             return false;
         };
 
-        // Otherwise the node refuses it, and gets it from its peers.
+        // The node refuses any other list, and gets it from its peers.
         let is_next = missed.list.number == number + 1
             && (node_of(world, host).halted().is_none() || self.is_lost(world, host, missed));
         if is_next {
@@ -171,7 +171,8 @@ impl Keepers {
             && Call::new(host, &self.keys, REPEAT).check_repeat(world, list).is_ok()
     }
 
-    /// Sends a list that the keepers have meant to, if their node allows it. Returns whether it has.
+    /// Sends a trust list with the changes that the keepers want, if their node allows it. Returns
+    /// whether it sent the list.
     fn change_trust(&mut self, world: &mut World, host: usize, log: &mut Log) -> bool {
         let is_wanted = self.wanted_reader.is_some() || self.wants_new_keys || self.wants_to_void;
         if !is_wanted || world.now >= self.careful_from {
@@ -231,7 +232,8 @@ impl Keepers {
         let command = remedy.command();
         if matches!(signed, Signed::List(_)) {
             log.count("reuniting_lists");
-            return self.send(world, host, &signed, command, log);
+            self.send(world, host, &signed, command, log);
+            return;
         }
 
         log.count("restarts");
@@ -268,7 +270,8 @@ impl Keepers {
         log.count("late_restarts");
         log.tell(world.now, format!("host {host} loses its power"));
         world.unplug(host);
-        self.power_cuts.push((host, world.now + self.rng.below(12 * ROUND_MS)));
+        let back_at = world.now + self.rng.below(12 * ROUND_MS);
+        self.power_cuts.push((host, back_at));
         self.wants_to_void = self.rng.one_in(2);
     }
 
