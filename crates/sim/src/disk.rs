@@ -1,9 +1,9 @@
 //! A simulated disk: tables in memory, and the sign state in a file of its own.
 //!
 //! Only whole batches are written. What was written survives a crash of the process, but a power cut
-//! loses the newest batches if they were not flushed. A restored backup brings old tables back, and
-//! leaves the sign state as it is, since that lives outside the chain's directory, unless a
-//! scenario wants it otherwise.
+//! loses the newest batches if they were not flushed. A restored backup brings old tables back. The
+//! sign state lives outside the chain's directory, so a restore leaves it as it is, unless a scenario
+//! sets `Disk::sign_state_restore_mode`.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -104,8 +104,8 @@ impl Disk {
     /// Returns the keys of the seals whose rows were taken back.
     pub(crate) fn lose_unflushed(&mut self, kept: usize) -> Vec<Vec<u8>> {
         let mut seals = Vec::new();
-        for Undo { rows, seen } in std::mem::take(&mut self.unflushed).into_iter().skip(kept).rev()
-        {
+        let lost_batches = std::mem::take(&mut self.unflushed).into_iter().skip(kept);
+        for Undo { rows, seen } in lost_batches.rev() {
             self.apply(&rows);
             self.seen = seen;
             self.lost_batch_count += 1;

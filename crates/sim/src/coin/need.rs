@@ -1,5 +1,6 @@
-//! Judges from the world alone whether the voters are able to seal. If they are and do not, that is
-//! a fault of the node, which a restart by the keepers would hide.
+//! Judges from the simulated world, without asking the nodes, whether the voters are able to seal.
+//! If they are able and still make no seal, the node has a bug, which a restart by the keepers would
+//! hide.
 
 use hypernode_core::contract::tables;
 use hypernode_core::rules::quorum::exceeds_two_thirds;
@@ -56,7 +57,7 @@ pub(super) fn is_restart_needed(world: &World, attendance: &Attendance, host: us
     !exceeds_two_thirds(able_weight, all_weight)
 }
 
-/// Whether a host has this seal, and nothing that it has signed binds it to what is lost.
+/// Whether a host has this seal, and has signed no vote that keeps it from voting on the next one.
 fn can_vote_after(world: &World, host: usize, sealed: &Checkpoint) -> bool {
     let machine = &world.hosts[host];
     let open = world.checks.seals.next_seal_index(host);
@@ -69,13 +70,15 @@ fn can_vote_after(world: &World, host: usize, sealed: &Checkpoint) -> bool {
 
     match machine.disk.signed.vote {
         Some(vote) if vote.index > open => false,
-        Some(vote) if vote.index == open => vote.lock.is_none_or(|lock| is_kept(world, open, lock)),
+        Some(vote) if vote.index == open => {
+            vote.lock.is_none_or(|lock| can_follow_lock(world, open, lock))
+        }
         _ => true,
     }
 }
 
 /// Whether a running host has a prepare quorum that a locked voter could follow, and its block.
-fn is_kept(world: &World, index: SealIndex, lock: Lock) -> bool {
+fn can_follow_lock(world: &World, index: SealIndex, lock: Lock) -> bool {
     running_hosts(world).any(|host| {
         let disk = &world.hosts[host].disk;
         disk.prepare_quorum(index).is_some_and(|quorum| {

@@ -92,8 +92,10 @@ pub fn try_sequence(number: u64) -> Outcome {
     let kinds =
         (0..STEPS_PER_SEQUENCE).rev().map(|place| number / STEP_KINDS.pow(place) % STEP_KINDS);
     let steps = Vec::from_iter(kinds.map(Step::numbered));
-    // Neighbouring sequences differ only in a member, so the keeper's node must not follow from that.
-    try_steps(&steps, Rng::from_text(&number.to_string()).index(MEMBERS))
+    // Neighbouring sequences differ only in one member. So the keeper's node is drawn, which keeps it
+    // independent of that member.
+    let keeper_home = Rng::from_text(&number.to_string()).index(MEMBERS);
+    try_steps(&steps, keeper_home)
 }
 
 /// Takes the steps, and then lets a keeper find the way out who begins beside the member `home`.
@@ -101,7 +103,8 @@ fn try_steps(steps: &[Step], home: usize) -> Outcome {
     let mut trial = Trial::stalled();
     for step in steps {
         trial.log.tell(trial.world.now, format!("step {step:?}"));
-        if !trial.take(*step) && trial.world.checks.violations.is_empty() {
+        let is_taken = trial.take(*step);
+        if !is_taken && trial.world.checks.violations.is_empty() {
             return Outcome::Impossible;
         }
     }
@@ -276,12 +279,12 @@ impl Trial {
 
         let mut runs = 0;
         let mut good_rounds = 0;
-        let mut looks_from = 0;
+        let mut next_look_round = 0;
         for round in 0..ROUNDS_TO_SETTLE_MAX {
             self.run_rounds(1);
             self.press_buttons();
 
-            if round >= looks_from
+            if round >= next_look_round
                 && let Some(remedy) = keeper.find(&mut self.world, &self.keys)
             {
                 let host = remedy.host;
@@ -292,7 +295,7 @@ impl Trial {
                 );
                 signed.send(&mut self.world, host);
                 runs += 1;
-                looks_from = round + 2;
+                next_look_round = round + 2;
             }
 
             good_rounds = if self.find_trouble().is_none() { good_rounds + 1 } else { 0 };

@@ -1,5 +1,5 @@
-//! Checks what nodes say while seals have stopped: one reason, which is true, and no blame for a
-//! board that has peers.
+//! Checks what nodes report while seals have stopped. A node that has peers must give only one
+//! cause, the cause must be true, and the node must not blame its own board.
 
 use hypernode_core::contract::note::MissReason;
 

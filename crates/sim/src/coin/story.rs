@@ -229,7 +229,8 @@ impl Story {
         self.add(at, Happening::Send(Transaction::Transfer { from: Some(host), to: buyer, coins }));
         // The manual asks a reader to keep running.
         if host >= self.founders {
-            self.add(at, Happening::WaitForRelease(host, (4 + rng.below(8)) * ROUND_MS));
+            let patience_ms = (4 + rng.below(8)) * ROUND_MS;
+            self.add(at, Happening::WaitForRelease(host, patience_ms));
         }
         if let Some(buyer) = buyer {
             self.holders[buyer].weight = weight;
@@ -271,13 +272,15 @@ impl Story {
             Transaction::Unregister { owner: rich, host },
             Transaction::Unregister { owner: 0, host: host.max(1) },
         ] {
-            self.add(self.draw_time(rng), Happening::Send(request));
+            let at = self.draw_time(rng);
+            self.add(at, Happening::Send(request));
         }
     }
 
     /// Draws up to two groups that vanish at once. Their hosts come back together, one by one, or never.
     fn draw_absences(&mut self, rng: &mut Rng) {
-        for _ in 0..[0, 1, 1, 1, 2][rng.index(5)] {
+        let group_count = [0, 1, 1, 1, 2][rng.index(5)];
+        for _ in 0..group_count {
             let at = self.draw_time(rng);
             let percent = [0, 30, 50, 50, 87][rng.index(5)];
             let away_ms = ROUND_MS + rng.below(8 * ROUND_MS);
@@ -293,7 +296,8 @@ impl Story {
                 self.add(at, Happening::Unplug(host));
                 // Whoever may be a reader comes back.
                 if !is_for_good || has_ledger {
-                    self.add(at + away_ms + rng.below(spread_ms), Happening::PlugIn(host));
+                    let back_at = at + away_ms + rng.below(spread_ms);
+                    self.add(back_at, Happening::PlugIn(host));
                 }
             }
         }
@@ -310,7 +314,8 @@ impl Story {
 
             let at = self.draw_time(rng);
             self.add(at, Happening::CutOff(host, author));
-            self.add(at + (4 + rng.below(6)) * ROUND_MS, Happening::Reconnect(host));
+            let offline_ms = (4 + rng.below(6)) * ROUND_MS;
+            self.add(at + offline_ms, Happening::Reconnect(host));
             if author == Author::Thief {
                 self.add(at + 1, Happening::ReplaceKeys);
             }
@@ -329,14 +334,18 @@ impl Story {
                 LedgerView::Forked,
                 LedgerView::Lying,
             ];
-            self.add(at, Happening::View(host, views[rng.index(views.len())]));
+            let view = views[rng.index(views.len())];
+            self.add(at, Happening::View(host, view));
             let until = self.faulty.end.min(at + rng.below(6 * ROUND_MS));
             self.add(until, Happening::View(host, LedgerView::True));
         }
         for _ in 0..rng.below(4) {
-            // The longer ones undo registrations that are sealed already.
-            let blocks = 1 + [rng.index(2), rng.index(30)][rng.index(2)];
-            self.add(self.draw_time(rng), Happening::RollBack(blocks));
+            // The deeper rollbacks undo registrations that are sealed already.
+            let shallow = rng.index(2);
+            let deep = rng.index(30);
+            let blocks = 1 + [shallow, deep][rng.index(2)];
+            let at = self.draw_time(rng);
+            self.add(at, Happening::RollBack(blocks));
         }
         if rng.one_in(2) {
             // The first founder does not sell. If it is drawn, the list changes nothing.
@@ -344,7 +353,8 @@ impl Story {
                 .iter()
                 .filter(|server| **server < self.founders && !self.readers[1..].contains(server));
             let host = others.copied().next_back().unwrap_or(0);
-            self.add(self.draw_time(rng), Happening::ReplaceReader(host));
+            let at = self.draw_time(rng);
+            self.add(at, Happening::ReplaceReader(host));
         }
     }
 }

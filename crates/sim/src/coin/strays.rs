@@ -1,4 +1,5 @@
-//! Restarts that nobody needs, sent beside a node that is cut off while the others may seal on.
+//! Stray restarts: restarts that nobody needs. A hasty keeper or a thief sends one beside a node that
+//! is cut off, while the other nodes may go on sealing.
 
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::SecretKey;
@@ -42,7 +43,8 @@ impl Strays {
                 Author::Thief if keepers.have_new_keys() => first_keys(),
                 Author::Thief => continue,
             };
-            if self.send(world, host, author, &keys, log) {
+            let is_sent = self.send(world, host, author, &keys, log);
+            if is_sent {
                 self.end_attempt(host);
             }
         }
@@ -78,7 +80,8 @@ impl Strays {
         true
     }
 
-    /// Keepers who bring in new keys have taken the restarts that their list names for their own.
+    /// Forgets the stolen restarts that this list names. Keepers who sign it with new keys have
+    /// accepted those restarts as their own.
     #[cfg(feature = "scenarios")]
     pub(super) fn note_new_keys_have_signed(&mut self, signed: &Signed) {
         if let Signed::List(signed) = signed {

@@ -31,7 +31,7 @@ enum Advice {
     Wait,
     /// Run the command beside another member.
     UseAnotherNode,
-    /// The same, or add `--may-halt` if no other chain can go on.
+    /// Run the command beside another member, or add `--may-halt` if no other chain can go on.
     AvoidThief,
     /// Wait for a block. If none comes, run the command beside a member on another chain.
     AwaitBlock,
