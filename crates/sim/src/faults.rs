@@ -268,9 +268,9 @@ impl fmt::Display for Mix {
 /// Draws a fault plan. Each `Stranger` fault adds one host, numbered after the members.
 pub(crate) fn draw_fault_plan(mix: &Mix, scope: &FaultScope, rng: &mut Rng) -> Vec<Fault> {
     let mut plan = Vec::new();
-    let (order, most) = byzantine_order(scope, rng);
+    let (order, safe_count) = byzantine_order(scope, rng);
     // One draw decides for all Byzantine voters whether they collude, and how.
-    let together = rng.below(3);
+    let collusion_mode = rng.below(3);
     for kind in FaultKind::ALL {
         let amount = mix.fault_count(kind, scope);
         // Each kind has its own generator, so that adding faults of one kind does not change the
@@ -281,14 +281,14 @@ pub(crate) fn draw_fault_plan(mix: &Mix, scope: &FaultScope, rng: &mut Rng) -> V
                 FaultKind::Stranger => scope.nodes + number,
                 FaultKind::Byzantine => {
                     // Exceed the safe number of Byzantine voters only if the mix asks for that.
-                    if number >= most && !mix.may_break_agreement() {
+                    if number >= safe_count && !mix.may_break_agreement() {
                         break;
                     }
                     let Some(host) = order.get(number) else { break };
                     *host
                 }
                 kind if kind.is_byzantine() => {
-                    let Some(host) = pick(&order[..most], &mut rng) else { break };
+                    let Some(host) = pick(&order[..safe_count], &mut rng) else { break };
                     host
                 }
                 // A round that is sealed ahead of time stays sealed, and the network must wait for
@@ -296,7 +296,7 @@ pub(crate) fn draw_fault_plan(mix: &Mix, scope: &FaultScope, rng: &mut Rng) -> V
                 // expects the nodes to report it. In larger networks we keep the wrong clocks too
                 // few.
                 FaultKind::Ahead if scope.nodes > 3 => {
-                    let few = &order[order.len() - most..];
+                    let few = &order[order.len() - safe_count..];
                     let Some(host) = pick(few, &mut rng) else { break };
                     host
                 }
@@ -304,7 +304,7 @@ pub(crate) fn draw_fault_plan(mix: &Mix, scope: &FaultScope, rng: &mut Rng) -> V
             };
             let mut fault = draw_fault(kind, host, scope, &mut rng);
             if kind == FaultKind::Byzantine {
-                fault.amount = i64::try_from(together).expect("small");
+                fault.amount = i64::try_from(collusion_mode).expect("small");
             }
             plan.push(fault);
         }
@@ -349,9 +349,9 @@ fn byzantine_order(scope: &FaultScope, rng: &mut Rng) -> (Vec<usize>, usize) {
             bad.push(host);
         }
     }
-    let most = bad.len();
+    let safe_count = bad.len();
     bad.extend(rest);
-    (bad, most)
+    (bad, safe_count)
 }
 
 fn draw_fault(kind: FaultKind, host: usize, scope: &FaultScope, rng: &mut Rng) -> Fault {
@@ -384,7 +384,8 @@ fn draw_fault(kind: FaultKind, host: usize, scope: &FaultScope, rng: &mut Rng) -
         FaultKind::Late => (0, scope.start + rng.below(phase), 0),
         // The cut waits for its voting step. The fault's seed decides the step and the duration.
         FaultKind::VoteCut => (at, phase, 0),
-        // So does this crash. Some hosts stay down until there is a later round to seal.
+        // The crash waits for its voting step. Some hosts stay down until there is a later round to
+        // seal.
         FaultKind::VoteCrash => (at, phase, [500, slot / 2, round + slot][rng.index(3)]),
         FaultKind::TwoBlocks
         | FaultKind::Withhold

@@ -36,7 +36,8 @@ impl World {
     /// prepared, seals wait. The hosts must then report why they wait.
     pub(crate) fn check_progress(&mut self, round: Round) {
         if self.newest_sealed_round() > round {
-            return self.check_health_reason(self.honest_hosts().collect(), "sealed_ahead");
+            self.check_health_reason(self.honest_hosts().collect(), "sealed_ahead");
+            return;
         }
         self.check_agreement(round);
         let before = Round(round.0.saturating_sub(1));
@@ -185,7 +186,7 @@ impl World {
         // A message that only one host holds may have been too early for all others, if its clock
         // was ahead.
         let shared = self.checks.expected_messages.iter().filter(|(_, holders)| **holders > 1);
-        let mut due: BTreeSet<TxKey> = later
+        let mut missing: BTreeSet<TxKey> = later
             .chain(shared.map(|(key, _)| *key))
             .filter(|key| {
                 is_recent_statement_by(key, healed, &honest)
@@ -202,7 +203,7 @@ impl World {
                 && forged.get(&block.point.hash).is_some_and(|at| *at >= heal)
         });
         let rounds: BTreeSet<Round> = blocks.clone().map(|block| block.round).collect();
-        due.retain(|key| match key.statement() {
+        missing.retain(|key| match key.statement() {
             Some(said) if said.subject == Subject::TestReports => {
                 // Reports are valid in one round only, and a host that is silent at its start sends
                 // them afterwards.
@@ -220,7 +221,7 @@ impl World {
 
         // When all hosts restart at once, the mempools are gone. Each host sends its heartbeat of
         // the present round again, but no older one.
-        due.retain(|key| {
+        missing.retain(|key| {
             let is_lost = key.statement().is_some_and(|said| {
                 said.subject == Subject::Heartbeat
                     && self.all_restarted_at >= Some(self.round_start_time(said.round.0 + 1))
@@ -233,7 +234,7 @@ impl World {
         let ballots = chained.iter().filter_map(TxKey::statement);
         let ballots: Vec<Statement> =
             ballots.filter(|said| said.subject == Subject::Ballot).collect();
-        due.retain(|key| match key.statement() {
+        missing.retain(|key| match key.statement() {
             Some(Statement { subject: Subject::Ballot, sender, round }) => {
                 !ballots.iter().any(|later| later.sender == sender && later.round > round)
             }
@@ -245,11 +246,11 @@ impl World {
         // the tip.
         for reports in &self.checks.test_report_txs {
             if self.checks.oracle.reports_unplanned_test(&tip.hash, reports) {
-                due.remove(&reports.key());
+                missing.remove(&reports.key());
             }
         }
 
-        for key in due.into_iter().take(3) {
+        for key in missing.into_iter().take(3) {
             let what = format!("a message never came into a block: {key:?}");
             self.checks.report_violation(self.now, None, what);
         }
@@ -354,21 +355,21 @@ impl World {
                 contact: None,
                 is_metered: false,
             };
-            let said = node.status(now).tip;
+            let reported_tip = node.status(now).tip;
             let what = match Node::open(setup, now, &host.disk) {
                 Err(error) => Some(format!("cannot be opened again: {error}")),
-                Ok(opened) if opened.status(now).tip != said => {
+                Ok(opened) if opened.status(now).tip != reported_tip => {
                     Some("has another tip when it is opened again".to_owned())
                 }
-                Ok(_) if said.point != self.checks.tips[index] => {
+                Ok(_) if reported_tip.point != self.checks.tips[index] => {
                     Some("says another tip than it has".to_owned())
                 }
-                Ok(_) if Floor::of(&host.disk) != Floor::default() => {
-                    self.check_pruned(index, &self.checks.oracle.chain(&said.point.hash)).err()
-                }
+                Ok(_) if Floor::of(&host.disk) != Floor::default() => self
+                    .check_pruned(index, &self.checks.oracle.chain(&reported_tip.point.hash))
+                    .err(),
                 Ok(_) => find_replay_mismatch(
                     host,
-                    &self.checks.oracle.chain(&said.point.hash),
+                    &self.checks.oracle.chain(&reported_tip.point.hash),
                     &self.participants.anchor,
                 ),
             };

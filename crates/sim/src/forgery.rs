@@ -63,7 +63,7 @@ impl BlockDefect {
     ];
 }
 
-fn random_capacity(rng: &mut Rng) -> u16 {
+fn random_seal_tag(rng: &mut Rng) -> u16 {
     u16::try_from(rng.below(1 << 16)).expect("below 2^16")
 }
 
@@ -87,7 +87,7 @@ fn record_tx(round: u64, number: u64, key: &SecretKey, participants: &Participan
 /// Turns a good block of `key` into a bad one.
 pub(crate) fn corrupt_block(
     block: Block,
-    forgery: BlockDefect,
+    defect: BlockDefect,
     key: &SecretKey,
     participants: &Participants,
     rng: &mut Rng,
@@ -95,8 +95,8 @@ pub(crate) fn corrupt_block(
     let Block { header, mut messages } = block;
     let mut header: Header = header.header;
     let round = header.round.0;
-    let any = random_capacity(rng);
-    match forgery {
+    let tag = random_seal_tag(rng);
+    match defect {
         BlockDefect::SecondBlock => {
             if rng.one_in(2) {
                 messages.pop();
@@ -111,39 +111,39 @@ pub(crate) fn corrupt_block(
         BlockDefect::Height => header.height = header.height.next(),
         BlockDefect::Root | BlockDefect::HeaderSignature => {}
         BlockDefect::Order | BlockDefect::DuplicateKey => {
-            messages.push(heartbeat(round, any, key, participants));
-            messages.push(heartbeat(round, any.wrapping_add(1), key, participants));
+            messages.push(heartbeat(round, tag, key, participants));
+            messages.push(heartbeat(round, tag.wrapping_add(1), key, participants));
         }
         BlockDefect::SecondHeartbeat | BlockDefect::MissingBody => {
-            messages.push(heartbeat(round, any, key, participants));
+            messages.push(heartbeat(round, tag, key, participants));
         }
         BlockDefect::Expired => {
-            let expired = round.saturating_sub(2 + u64::from(any % 2));
-            messages.push(heartbeat(expired, any, key, participants));
+            let expired = round.saturating_sub(2 + u64::from(tag % 2));
+            messages.push(heartbeat(expired, tag, key, participants));
         }
-        BlockDefect::TooEarly => messages.push(heartbeat(round + 1, any, key, participants)),
+        BlockDefect::TooEarly => messages.push(heartbeat(round + 1, tag, key, participants)),
         BlockDefect::Unregistered => {
-            messages.push(heartbeat(round, any, &unregistered_key(any), participants));
+            messages.push(heartbeat(round, tag, &unregistered_key(tag), participants));
         }
         BlockDefect::RecordGap => messages.push(record_tx(round, 1_000_000, key, participants)),
         BlockDefect::FirstRecord => messages.push(record_tx(round, 1, key, participants)),
         BlockDefect::MessageSignature => {
-            let mut message = heartbeat(round.saturating_sub(1), any, key, participants);
+            let mut message = heartbeat(round.saturating_sub(1), tag, key, participants);
             message.signature = Signature([7; 64]);
             messages.push(message);
         }
     }
     messages.sort_by_key(Tx::id);
-    if forgery == BlockDefect::Order {
+    if defect == BlockDefect::Order {
         messages.reverse();
     }
     let ids: Vec<TxId> = messages.iter().map(Tx::id).collect();
     header.messages_root = messages_root(&ids);
-    if forgery == BlockDefect::Root {
+    if defect == BlockDefect::Root {
         header.messages_root = Hash([2; 32]);
     }
     let mut header = header.sign(key, &participants.network, &participants.verifier);
-    if forgery == BlockDefect::HeaderSignature {
+    if defect == BlockDefect::HeaderSignature {
         header.signature = Signature([3; 64]);
     }
     Block { header, messages }
@@ -176,10 +176,10 @@ pub(crate) fn forge_out_of_turn(tip: Point, key: &SecretKey, view: &HostView) ->
 pub(crate) fn inadmissible_tx(key: &SecretKey, view: &HostView, rng: &mut Rng) -> Tx {
     let participants = view.participants;
     let round = participants.network.clock.at(view.now.wall).map_or(0, |(round, _)| round.0);
-    let any = random_capacity(rng);
+    let tag = random_seal_tag(rng);
     match rng.below(3) {
-        0 => heartbeat(round.saturating_sub(2 + u64::from(any % 3)), any, key, participants),
-        1 => heartbeat(round + 1 + u64::from(any % 3), any, key, participants),
-        _ => heartbeat(round, any, &unregistered_key(any), participants),
+        0 => heartbeat(round.saturating_sub(2 + u64::from(tag % 3)), tag, key, participants),
+        1 => heartbeat(round + 1 + u64::from(tag % 3), tag, key, participants),
+        _ => heartbeat(round, tag, &unregistered_key(tag), participants),
     }
 }

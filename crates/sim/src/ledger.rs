@@ -166,16 +166,18 @@ impl Ledger {
             LedgerView::Frozen | LedgerView::Lying => return None,
         };
         let after = tip.map(|tip| tip.id);
-        let read = blocks.iter().rposition(|block| Some(block.pow.id) == after).map(|at| at + 1);
+        let read_count =
+            blocks.iter().rposition(|block| Some(block.pow.id) == after).map(|at| at + 1);
         if let Some(id) = after
-            && read.is_none()
+            && read_count.is_none()
         {
             return Some(LedgerNews::Gone { id });
         }
-        let new = blocks.iter().take(blocks.len().saturating_sub(missing)).skip(read.unwrap_or(0));
+        let visible_count = blocks.len().saturating_sub(missing);
+        let unread = blocks.iter().take(visible_count).skip(read_count.unwrap_or(0));
         Some(LedgerNews::Blocks {
             after,
-            blocks: new.map(|block| block.pow.clone()).collect(),
+            blocks: unread.map(|block| block.pow.clone()).collect(),
             end: true,
         })
     }
@@ -235,10 +237,10 @@ impl Transaction {
                 return PowRow { sender, recipient, sent: units, received: units, order: None };
             }
             Transaction::Register { owner, reward, host } if reward == owner => {
-                (owner, RegistryRequestKind::Register, order_data(host, participants))
+                (owner, RegistryRequestKind::Register, request_data(host, participants))
             }
             Transaction::Register { owner, reward, host } => {
-                let data = order_data(host, participants);
+                let data = request_data(host, participants);
                 (
                     owner,
                     RegistryRequestKind::Register,
@@ -246,18 +248,18 @@ impl Transaction {
                 )
             }
             Transaction::Unregister { owner, host } => {
-                (owner, RegistryRequestKind::Unregister, order_data(host, participants))
+                (owner, RegistryRequestKind::Unregister, request_data(host, participants))
             }
         };
         let sender = address_of(owner);
-        let order =
+        let request =
             Some(Box::new(RegistryRequest { height, sender: sender.to_string(), kind, data }));
-        PowRow { sender: Some(sender), recipient: None, sent: 0, received: 0, order }
+        PowRow { sender: Some(sender), recipient: None, sent: 0, received: 0, order: request }
     }
 }
 
-/// The text with which an order on the ledger names a host.
-fn order_data(host: usize, participants: &Participants) -> String {
+/// The text with which a request on the ledger names a host.
+fn request_data(host: usize, participants: &Participants) -> String {
     let (ip, port) = participants.registered_endpoint(host);
     format!("{ip}:{port}:{}", participants.address(host))
 }
