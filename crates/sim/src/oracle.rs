@@ -184,7 +184,7 @@ impl Oracle {
             let adds_forger = !is_marked && !self.has_forged_in_round(header);
             let listing = self.listing_of(header);
             let parent = self.blocks.get(&header.previous);
-            let below = parent.map_or(0, |parent| parent.weight);
+            let parent_weight = parent.map_or(0, |parent| parent.weight);
             let last_proposers_height = if self.is_proposers_block(header) {
                 Some(point.height)
             } else {
@@ -227,7 +227,7 @@ impl Oracle {
                 seal: header.seal,
                 listing,
                 reveal: if is_marked { None } else { header.reveal },
-                weight: below + u64::from(adds_weight),
+                weight: parent_weight + u64::from(adds_weight),
                 is_in_beat_round,
                 keys: messages.iter().map(Tx::key).collect(),
                 senders: self.heard_senders(header, messages),

@@ -30,12 +30,12 @@ impl Net {
         let first_wait_ms = RETRANSMISSION_MS_MIN + self.draw_round_trip_ms(peer);
         let is_cut = self.is_outbound_cut(peer);
         let lane = &mut self.links[link].lanes[side];
-        let (since, next) = *lane.retransmission.get_or_insert((now, now + first_wait_ms));
-        if now >= next && !is_cut {
+        let (since, retry_at) = *lane.retransmission.get_or_insert((now, now + first_wait_ms));
+        if now >= retry_at && !is_cut {
             lane.retransmission = None;
             return Some(std::mem::take(&mut lane.held));
         }
-        if now >= next {
+        if now >= retry_at {
             lane.retransmission = Some((since, now + (now - since) + first_wait_ms));
         }
         if now - since >= UNACKNOWLEDGED_TIMEOUT_MS {

@@ -61,11 +61,12 @@ impl Oracle {
         require(sorted == ids, "with messages out of order")?;
         let anchor = self.anchor_on(&header.previous, header.round, self.listing_of(header));
         let sealed = self.seals.get(&anchor.checkpoint).ok_or("on an unknown anchor")?;
-        let most = sealed.state.parameters.messages_max as usize;
-        require(messages.len() <= most, "with too many messages")?;
+        let messages_max = sealed.state.parameters.messages_max as usize;
+        require(messages.len() <= messages_max, "with too many messages")?;
         let mut keys = self.used_tx_keys(header);
         for message in messages {
-            require(keys.insert(message.key()), "with a message whose key is there already")?;
+            let is_new_key = keys.insert(message.key());
+            require(is_new_key, "with a message whose key is there already")?;
             self.check_message(header, message)?;
         }
         self.check_records(header, messages)
@@ -171,8 +172,8 @@ impl Oracle {
             .take_while(|block| block.round.0 + longest + 2 >= header.round.0)
             .flat_map(|block| block.commitments.iter().rev())
             .find(|(round, key, _)| *round == header.round && *key == header.forger);
-        let due = if is_first_of_round { committed } else { None };
-        match (due, header.reveal) {
+        let to_reveal = if is_first_of_round { committed } else { None };
+        match (to_reveal, header.reveal) {
             (None, None) => Ok(()),
             (None, Some(_)) => Err("with a reveal that is not due"),
             (Some(_), None) => Err("without the reveal that is due"),
@@ -205,7 +206,7 @@ impl Oracle {
         let anchor = self.anchor_on(&header.previous, message.round, listing);
         let sealed = self.seals.get(&anchor.checkpoint).ok_or("on an unknown anchor")?;
         let state = &sealed.state;
-        let longest = if has_rules_2(state) { 60 * 1024 } else { 1024 };
+        let content_bytes_max = if has_rules_2(state) { 60 * 1024 } else { 1024 };
         let members = state
             .registry
             .iter()
@@ -230,9 +231,9 @@ impl Oracle {
                 )?;
                 let draw = self.draw_on(&header.previous, message.round, listing);
                 let draw = draw.ok_or("on an unknown anchor")?;
-                let is_in =
+                let are_all_planned =
                     reports.iter().all(|report| draw.takes_part_in_test(&sender, report.test));
-                require(is_in, "with a report of a test that is not planned")?;
+                require(are_all_planned, "with a report of a test that is not planned")?;
             }
             Body::Equivocation(evidence) => {
                 let offender = self.network.address_of(&evidence.offence().offender);
@@ -245,12 +246,13 @@ impl Oracle {
                 }
             }
             Body::Record(record) => {
-                let is_short = record.content.len() <= longest && record.topic.len() <= 32;
+                let is_short =
+                    record.content.len() <= content_bytes_max && record.topic.len() <= 32;
                 require(is_short && record.number > 0, "with a record that is none")?;
             }
         }
-        let good = message.is_signed(&self.network, &self.verifier);
-        require(good, "with a message that its sender did not sign")
+        let is_signed = message.is_signed(&self.network, &self.verifier);
+        require(is_signed, "with a message that its sender did not sign")
     }
 
     fn check_evidence(&self, header: &Header, evidence: &Evidence) -> Result<(), &'static str> {
@@ -283,7 +285,7 @@ impl Oracle {
             OffenceKind::Votes { index } => header.seal.index < index + EVIDENCE_WINDOW,
         };
         require(in_time, "with evidence out of its time")?;
-        let good = evidence.is_signed(&self.network, &self.verifier);
-        require(good, "with evidence that nobody signed")
+        let is_signed = evidence.is_signed(&self.network, &self.verifier);
+        require(is_signed, "with evidence that nobody signed")
     }
 }

@@ -142,27 +142,28 @@ pub(crate) fn count_ballots(
     }
     let total: u32 = weights.values().sum();
     let all: BTreeSet<Decision> = wanted.values().flatten().map(|choice| choice.decision).collect();
-    let mut enough: Vec<(Round, Decision)> = Vec::new();
+    let mut passed: Vec<(Round, Decision)> = Vec::new();
     for decision in all {
         let supporters = weights.keys().filter(|key| {
             wanted.get(*key).is_some_and(|choices| contains_decision(choices, &decision))
         });
         let keys: Vec<PublicKey> = supporters.copied().collect();
-        if 3 * keys.iter().map(|key| weights[key]).sum::<u32>() > 2 * total {
+        let supporting_weight: u32 = keys.iter().map(|key| weights[key]).sum();
+        if 3 * supporting_weight > 2 * total {
             let ages = keys.iter().flat_map(|key| &wanted[key]);
             let oldest =
                 ages.filter(|choice| choice.decision == decision).map(|choice| choice.since).min();
-            enough.extend(oldest.map(|since| (since, decision)));
+            passed.extend(oldest.map(|since| (since, decision)));
         }
     }
-    enough.sort();
+    passed.sort();
 
     // A seal carries out the oldest decision that is possible. Under rules 2, it also carries out
     // all settings.
     let has_rules_2 = present.parameter_values.contains_key(&6);
-    let enough = enough.into_iter().map(|(_, decision)| decision);
+    let passed = passed.into_iter().map(|(_, decision)| decision);
     let (settings, others): (Vec<Decision>, Vec<Decision>) =
-        enough.partition(|decision| has_rules_2 && matches!(decision, Decision::Set(_)));
+        passed.partition(|decision| has_rules_2 && matches!(decision, Decision::Set(_)));
     let mut decided = present;
     let mut made = Vec::new();
     for decision in others {
@@ -179,21 +180,21 @@ pub(crate) fn count_ballots(
         }
     }
 
-    let mut left = Vec::new();
+    let mut open_ballots = Vec::new();
     for (member, mut choices) in wanted {
         choices.retain(|choice| !made.iter().any(|made| have_same_subject(made, &choice.decision)));
         choices.retain(|choice| {
             apply_decision(network, &decided, &choice.decision).as_ref() != Some(&decided)
         });
-        let votes = before.voters.iter().any(|voter| voter.public_key == member);
+        let is_voter = before.voters.iter().any(|voter| voter.public_key == member);
         if !choices.is_empty()
             && decided.has_say(network, &member)
-            && (votes || decided.has_member(network, &member))
+            && (is_voter || decided.has_member(network, &member))
         {
-            left.push(Ballot { member, choices });
+            open_ballots.push(Ballot { member, choices });
         }
     }
-    (decided, left)
+    (decided, open_ballots)
 }
 
 /// The state after a decision. `None` if the decision is out of bounds, changes nothing, or leaves
@@ -265,9 +266,10 @@ fn apply_decision(
             entries.insert(*member, Registered { name: Some(*name), weight: *weight, ..new });
         }
         Decision::Set(Setting { parameter, value }) => {
-            let is_so = parameter_values.insert(*parameter, *value) == Some(*value);
+            let old_value = parameter_values.insert(*parameter, *value);
+            let is_unchanged = old_value == Some(*value);
             let (least, most) = before.parameter_bounds(network, *parameter);
-            if !is_so && !(least..=most).contains(value) {
+            if !is_unchanged && !(least..=most).contains(value) {
                 return None;
             }
         }

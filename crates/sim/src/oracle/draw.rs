@@ -75,11 +75,12 @@ fn is_punished(state: &SealedState, address: &Address, round: Round) -> bool {
 fn draw_jurors(network: &Network, state: &SealedState, round: Round) -> Vec<Address> {
     let active = state.heard.iter().filter(|hn| hn.last_round >= state.active_since);
     let drawing: Vec<Address> = active.map(|hn| hn.address).collect();
-    let free: Vec<Address> =
+    let unpunished: Vec<Address> =
         drawing.iter().copied().filter(|address| !is_punished(state, address, round)).collect();
-    let drawing = if free.is_empty() { drawing } else { free };
+    let drawing = if unpunished.is_empty() { drawing } else { unpunished };
     let is_paced = super::beats::pace_ms(state) > 0;
-    let slots = (network.clock.slots + u32::from(is_paced) * network.clock.seal_slots) as usize;
+    let seal_slots = if is_paced { network.clock.seal_slots } else { 0 };
+    let slots = (network.clock.slots + seal_slots) as usize;
     let mut tickets = Vec::new();
     let mut times = 0;
     while !drawing.is_empty() && tickets.len() < slots {
@@ -125,7 +126,11 @@ fn draw_tests(
         let tester = pick(&hns, &drawn, 0);
         let tested = pick(&hns, &drawn, 8);
         let is_forger = forger.is_some_and(|forger| [tester, tested].contains(forger));
-        if tester != tested && !is_forger && pairs.insert((tester, tested)) {
+        if tester == tested || is_forger {
+            continue;
+        }
+        let is_new_pair = pairs.insert((tester, tested));
+        if is_new_pair {
             tests.push(PlannedTest { tester, tested, kind: pick(&kinds, &drawn, 16) });
         }
     }
