@@ -28,7 +28,7 @@ impl Processor {
 
     /// When the next input is handled, given when the node wants to be woken.
     pub(crate) fn next_turn(&self, wake: u64) -> u64 {
-        self.busy_until().max(if self.backlog.is_empty() { wake } else { 0 })
+        if self.backlog.is_empty() { self.busy_until().max(wake) } else { self.busy_until() }
     }
 
     /// How long the oldest input will have waited when its turn comes.

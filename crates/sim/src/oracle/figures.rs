@@ -36,12 +36,15 @@ pub(crate) fn compute_member_figures(
             count_tests(&of_round, &mut members);
         }
         // Each seal drops the figures of former members, and adds empty ones for new members.
-        let next = seals.get(at + 1).map(|next| next.state.figures.members.iter());
-        let next = next.map(|members| members.map(|member| member.address).collect());
-        let next: BTreeSet<Address> = next.unwrap_or_else(|| after.clone());
-        members.retain(|address, _| next.contains(address));
+        let next_members: BTreeSet<Address> = match seals.get(at + 1) {
+            Some(next_seal) => {
+                next_seal.state.figures.members.iter().map(|member| member.address).collect()
+            }
+            None => after.clone(),
+        };
+        members.retain(|address, _| next_members.contains(address));
         if let Some(last) = blocks.last() {
-            for address in next {
+            for address in next_members {
                 members.entry(address).or_insert(MemberFigures::new(address, last.round));
             }
         }

@@ -1,4 +1,6 @@
-//! The oracle's rule for the messages that make their senders heard (`docs/protocol.md` §6).
+//! The oracle's rule for which messages of a block show that their senders are active, or *heard*
+//! (`docs/protocol.md` §6). On a ledger network with today's rules, only a heartbeat with the tag of
+//! a recent seal counts. On other networks, every message counts.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +15,7 @@ use hypernode_core::types::tx::{Body, Tx};
 use super::Oracle;
 
 impl Oracle {
-    /// The senders of those of a block's messages that count.
+    /// The members that a block's messages show to be active.
     pub(super) fn heard_senders(&self, header: &Header, messages: &[Tx]) -> BTreeSet<PublicKey> {
         let mut seals = vec![header.seal];
         if let Some(last) = self.last_before(&header.previous, header.round) {

@@ -125,7 +125,7 @@ impl Oracle {
     /// Whether `block` descends from the block of `seal`, and both agree on which listed
     /// checkpoints apply.
     pub(super) fn descends_from(&self, block: &BlockHash, seal: &Checkpoint) -> bool {
-        let is_meant = self.listed_checkpoints.iter().all(|listed| {
+        let listings_agree = self.listed_checkpoints.iter().all(|listed| {
             // The old voters may go on to seal the listed block or its ancestors, under the listed
             // index or later ones.
             if seal.seal() == listed.seal || self.follows(&seal.block, listed) {
@@ -134,6 +134,6 @@ impl Oracle {
                 seal.index < listed.seal.index || !self.follows(block, listed)
             }
         });
-        is_meant && self.chain_contains(block, &seal.point())
+        listings_agree && self.chain_contains(block, &seal.point())
     }
 }

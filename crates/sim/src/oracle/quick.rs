@@ -40,13 +40,13 @@ impl Oracle {
         let round_seal = self.round_seals_up_to(&before.checkpoint.id())?.last()?.checkpoint;
         let mut since =
             self.ancestors(block).take_while(|ancestor| ancestor.point.height > round_seal.height);
-        let may_be = before.has_rules_2()
+        let is_sealable = before.has_rules_2()
             && last.fault.is_none()
             && last.point.height > before.checkpoint.height
             && self.chain_contains(block, &before.checkpoint.point())
             && before.may_precede(last.round)
             && since.all(|ancestor| ancestor.round == last.round);
-        if !may_be {
+        if !is_sealable {
             return None;
         }
         Some([0, last.timestamp.0].map(|ms| Checkpoint {

@@ -171,9 +171,9 @@ impl Oracle {
                 voters.get(usize::from(at)).map(|voter| voter.public_key)
             })
             .collect();
-        let all = votes.len() == certificate.signatures.len()
+        let are_all_signed = votes.len() == certificate.signatures.len()
             && votes.iter().all(|vote| vote.is_signed(&self.network, &self.verifier));
-        all && 3 * weight > 2 * total
+        are_all_signed && 3 * weight > 2 * total
     }
 
     /// Lets the seal of a round bring a registry.
@@ -226,10 +226,10 @@ impl Oracle {
             .listed_checkpoints
             .iter()
             .rfind(|listed| seals.iter().any(|seal| seal.checkpoint.seal() == listed.seal));
-        let brought = listed.map(ListedCheckpoint::round_and_voters);
+        let listed_start = listed.map(ListedCheckpoint::round_and_voters);
         let present = &seals.last()?.state.registry;
         let registry = registry.unwrap_or(present);
-        Some(state_after(&self.network, registry, &self.chain(block), &seals, brought))
+        Some(state_after(&self.network, registry, &self.chain(block), &seals, listed_start))
     }
 
     /// The round seals up to this seal, from genesis on.

@@ -135,7 +135,8 @@ pub(crate) fn state_after(
     }
 }
 
-/// The round in which the last `count` full seals begin, or round 0 if there are fewer.
+/// The round in which the last `count` full seals begin, or round 0 if there are fewer. A seal is
+/// full if more than two thirds of the voters' weight appear in its blocks.
 fn window_start(full_seals: &[Round], count: u32) -> Round {
     match full_seals.len().checked_sub(count as usize) {
         Some(first) => full_seals[first],
@@ -151,16 +152,16 @@ fn members_heard_since(
     since: Round,
 ) -> BTreeMap<Address, SeenMember> {
     let founders = network.founders.iter().map(|founder| founder.public_key);
-    let mut last: BTreeMap<PublicKey, Round> = match listed {
+    let mut last_rounds: BTreeMap<PublicKey, Round> = match listed {
         None => founders.map(|key| (key, genesis_round(network))).collect(),
         Some((round, voters)) => voters.iter().map(|voter| (voter.public_key, round)).collect(),
     };
     for block in chain.iter().filter(|block| listed.is_none_or(|(round, _)| block.round > round)) {
-        last.insert(block.forger, block.round);
-        last.extend(block.senders.iter().map(|sender| (*sender, block.round)));
+        last_rounds.insert(block.forger, block.round);
+        last_rounds.extend(block.senders.iter().map(|sender| (*sender, block.round)));
     }
-    last.retain(|_, round| *round >= since);
-    let heard = last.into_iter().map(|(public_key, last_round)| {
+    last_rounds.retain(|_, round| *round >= since);
+    let heard = last_rounds.into_iter().map(|(public_key, last_round)| {
         let address = network.address_of(&public_key);
         (address, SeenMember { address, public_key, last_round })
     });
@@ -218,32 +219,33 @@ fn next_voters(
         let public_key = heard.get(&entry.address)?.public_key;
         Some(Voter { public_key, weight: entry.weight })
     });
-    let next: Vec<Voter> = known.collect();
-    let Some(before) = seals.last() else { return next };
+    let candidates: Vec<Voter> = known.collect();
+    let Some(before) = seals.last() else { return candidates };
     let blocks = blocks_after_seal(chain, seals, seals.len() - 1);
-    let all = total_weight(&next);
-    let there: Vec<&Voter> =
-        next.iter().filter(|voter| appears_in(&blocks, &voter.public_key)).collect();
-    let is_safe = !there.is_empty()
-        && there.iter().all(|lost| {
-            let left = there.iter().copied().filter(|voter| voter.public_key != lost.public_key);
-            3 * total_weight(left) > 2 * all
+    let candidates_weight = total_weight(&candidates);
+    let present: Vec<&Voter> =
+        candidates.iter().filter(|voter| appears_in(&blocks, &voter.public_key)).collect();
+    let is_safe = !present.is_empty()
+        && present.iter().all(|lost| {
+            let others =
+                present.iter().copied().filter(|voter| voter.public_key != lost.public_key);
+            3 * total_weight(others) > 2 * candidates_weight
         });
     if is_safe {
-        return next;
+        return candidates;
     }
 
     let old = &before.state.voters;
     if network.source == Source::Ledger {
         // From revision 1 on, four voters are enough to release those who are no candidates.
-        let stay = old
-            .iter()
-            .filter(|voter| next.iter().any(|candidate| candidate.public_key == voter.public_key));
+        let stay = old.iter().filter(|voter| {
+            candidates.iter().any(|candidate| candidate.public_key == voter.public_key)
+        });
         let stay: Vec<Voter> = stay.copied().collect();
         let releases =
             network.genesis_rules().is_some_and(|rules| rules.revision() > 0) && stay != *old;
         if releases {
-            for voters in [stay, next] {
+            for voters in [stay, candidates] {
                 if voters.len() > 3 && quorum_appears_in(&blocks, &voters) {
                     return voters;
                 }
@@ -319,21 +321,21 @@ fn active_penalties(
     seals: &[&ValidSeal],
     round: Round,
 ) -> Vec<Penalty> {
-    let mut last: BTreeMap<Address, Round> = BTreeMap::new();
+    let mut last_rounds: BTreeMap<Address, Round> = BTreeMap::new();
     for block in chain {
-        let taken_in = seals.iter().find(|seal| seal.checkpoint.height >= block.point.height);
-        let of = taken_in.map_or(round, |seal| seal.checkpoint.round);
+        let covering_seal = seals.iter().find(|seal| seal.checkpoint.height >= block.point.height);
+        let start_round = covering_seal.map_or(round, |seal| seal.checkpoint.round);
         for offence in proven_offences(block) {
             let before = seals.iter().rfind(|seal| seal.checkpoint.height < block.point.height);
             let beat_rounds = before.map_or(1, |seal| rounds_per_beat(network, &seal.state));
-            last.insert(
+            last_rounds.insert(
                 network.address_of(&offence.offender),
-                Round(of.0 + EVIDENCE_WINDOW * beat_rounds),
+                Round(start_round.0 + EVIDENCE_WINDOW * beat_rounds),
             );
         }
     }
-    last.retain(|_, last_round| *last_round > round);
-    last.into_iter().map(|(address, last_round)| Penalty { address, last_round }).collect()
+    last_rounds.retain(|_, last_round| *last_round > round);
+    last_rounds.into_iter().map(|(address, last_round)| Penalty { address, last_round }).collect()
 }
 
 /// The checkpoint of a state after a block.
