@@ -68,18 +68,18 @@ impl<T> Queue<T> {
     /// Removes the earliest task or timer, if it is not after `until`. Tasks come before timers of
     /// the same time. A timer fires once each time it is set.
     pub(crate) fn pop(&mut self, until: u64) -> Option<(u64, DueItem<T>)> {
-        let (wake, host) = self.timers.earliest();
-        let task = self.tasks.peek().map_or(NEVER, |Reverse(entry)| entry.time);
-        let time = task.min(wake);
+        let (wake_at, host) = self.timers.earliest();
+        let task_at = self.tasks.peek().map_or(NEVER, |Reverse(entry)| entry.time);
+        let time = task_at.min(wake_at);
         if time > until || time == NEVER {
             return None;
         }
-        if task <= wake {
+        if task_at <= wake_at {
             let Reverse(entry) = self.tasks.pop()?;
             return Some((entry.time, DueItem::Task(entry.task)));
         }
         self.timers.set(host, NEVER);
-        Some((wake, DueItem::Wake(host)))
+        Some((wake_at, DueItem::Wake(host)))
     }
 }
 

@@ -114,9 +114,11 @@ pub fn run_recovery(seed: &str) -> RecoveryReport {
     let mut recoveries = Vec::new();
     while recoveries.len() < FAULTS_PER_RUN && network.world.checks.violations.is_empty() {
         let outages = draw_outages(routers.len(), &mut faults);
-        network.run_until(network.world.now + 1_000 + faults.below(4_000));
+        let calm_ms = 1_000 + faults.below(4_000);
+        network.run_until(network.world.now + calm_ms);
         network.suffer(&outages);
-        recoveries.push(Recovery { outages, took_ms: network.time_recovery_ms() });
+        let took_ms = network.time_recovery_ms();
+        recoveries.push(Recovery { outages, took_ms });
     }
     let mut world = network.world;
     let round = world.round().unwrap_or_default();
@@ -195,7 +197,8 @@ impl BusyNetwork {
             }
         }
         self.run_until(began + outages[0].length_ms);
-        if outages[0].length_ms >= NOTICE_MS_MAX && 3 * outages.len() >= self.world.hosts.len() {
+        let has_lost_quorum = 3 * outages.len() >= self.world.hosts.len();
+        if outages[0].length_ms >= NOTICE_MS_MAX && has_lost_quorum {
             self.check_nobody_is_healthy();
         }
         for &Outage { host, kind, length_ms } in outages {
@@ -225,7 +228,11 @@ impl BusyNetwork {
         let repaired = self.world.now;
         let clients = Clients::new(&mut self.world);
         let mut story = String::new();
-        while !clients.advance(&mut self.world) && self.world.now < repaired + PATIENCE_MS {
+        loop {
+            let are_all_served = clients.advance(&mut self.world);
+            if are_all_served || self.world.now >= repaired + PATIENCE_MS {
+                break;
+            }
             let waited_ms = self.world.now - repaired;
             if waited_ms.is_multiple_of(2_000) && waited_ms <= RECOVERY_MS_MAX {
                 for host in 0..self.world.hosts.len() {

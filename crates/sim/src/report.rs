@@ -221,21 +221,21 @@ pub(crate) fn shrink_with(
 ) -> Report {
     let mut best = report.clone();
     let mut runs = 0;
-    let mut part = best.plan.len().div_ceil(2);
-    while part > 0 && !best.violations.is_empty() {
+    let mut chunk_len = best.plan.len().div_ceil(2);
+    while chunk_len > 0 && !best.violations.is_empty() {
         let mut from = 0;
         while from < best.plan.len() && runs < runs_max {
             let mut fewer = best.plan.clone();
-            fewer.drain(from..(from + part).min(fewer.len()));
+            fewer.drain(from..(from + chunk_len).min(fewer.len()));
             runs += 1;
             let tried = run_plan(&best.options, fewer);
             if tried.violations.is_empty() {
-                from += part;
+                from += chunk_len;
             } else {
                 best = tried;
             }
         }
-        part /= 2;
+        chunk_len /= 2;
     }
     best
 }

@@ -136,7 +136,8 @@ impl Run {
             self.hosts[host].vote_at_backup = Some(self.world.hosts[host].disk.signed.vote);
         }
         self.pass_up_to(&[1, 2_000, round_ms]);
-        self.world.set_internet_down(host, self.rng.one_in(4));
+        let loses_line = self.rng.one_in(4);
+        self.world.set_internet_down(host, loses_line);
         self.clients.add_burst(&mut self.world, host);
         self.pass_up_to(&[1, 300, 3_000]);
         let name = if self.rng.one_in(4) { self.step_clock(host) } else { self.cut_power(host) };
@@ -187,15 +188,16 @@ impl Run {
         // A node that has voted before its first block cannot tell its database from a lost one.
         let looks_lost = disk.signed.vote.is_some() && disk.rows(Table::Headers).next().is_none();
         facts.may_be_recovering |= disk.restore_count > restores_before || looks_lost;
-        self.world.set_internet_down(host, self.rng.one_in(2));
+        let returns_without_line = self.rng.one_in(2);
+        self.world.set_internet_down(host, returns_without_line);
         self.world.hosts[host].should_run = true;
         self.world.start_node(host, self.world.hosts[host].incarnation);
         self.world.deliver(host, Input::LastRecordNumber(facts.last_record_number), 0);
         name
     }
 
-    /// Whether another host has each seal to which this one has committed. To lose the only copy
-    /// takes an operator's checkpoint, which the ordinary runs cover.
+    /// Whether another host has each seal to which this host has committed. If the only copy were
+    /// lost, operators would have to list a checkpoint, which the ordinary runs cover.
     fn is_replicated(&self, host: usize) -> bool {
         let hosts = &self.world.hosts;
         let Some(vote) = hosts[host].disk.signed.vote else { return true };

@@ -1,9 +1,9 @@
 //! When a host may be silent although its clock is right again (`docs/protocol.md` §3).
 //!
 //! A host whose clock was hours ahead has signed slots that come only after the network has healed.
-//! When their time comes, it signs nothing: no block, no vote and no message. The same holds
-//! between two of them that are less than a round apart, because a sign state does not remember so
-//! short a gap.
+//! When their time comes, it signs nothing: no block, no vote and no message. It is also silent
+//! between two such slots that are less than a round apart, because a sign state does not remember
+//! so short a gap.
 //!
 //! The checks must not ask for anything that needs such a host. They work out these times from what
 //! the host has signed, and do not ask the node. So a node that is silent for longer has no excuse.
@@ -54,28 +54,28 @@ impl World {
         past.filter(|time| !self.needs_silent_voter(*time)).count() >= SEAL_GRACE_SLOTS
     }
 
-    /// Whether the honest voters on the next seal form a quorum with the hosts that `is_one`
-    /// selects, but not without them.
-    pub(crate) fn quorum_needs_any(&self, is_one: impl Fn(usize) -> bool) -> bool {
+    /// Whether the honest voters on the next seal form a quorum with the hosts that `is_selected`
+    /// accepts, but not without them.
+    pub(crate) fn quorum_needs_any(&self, is_selected: impl Fn(usize) -> bool) -> bool {
         let sealed = self.newest_honest_seal();
         let voters =
             sealed.map_or(&self.participants.anchor.state.voters, |seal| &seal.state.voters);
         let mut total = 0;
-        let mut with = 0;
-        let mut without = 0;
+        let mut honest_weight = 0;
+        let mut unselected_weight = 0;
         for voter in voters.iter() {
             let weight = u64::from(voter.weight);
             total += weight;
             if let Some(host) = self.participants.host_of(&voter.public_key)
                 && self.hosts[host].honest
             {
-                with += weight;
-                if !is_one(host) {
-                    without += weight;
+                honest_weight += weight;
+                if !is_selected(host) {
+                    unselected_weight += weight;
                 }
             }
         }
-        exceeds_two_thirds(with, total) && !exceeds_two_thirds(without, total)
+        exceeds_two_thirds(honest_weight, total) && !exceeds_two_thirds(unselected_weight, total)
     }
 }
 

@@ -57,9 +57,9 @@ impl Clients {
         match self.progress(host) {
             Progress::MustWrite => {
                 let content = format!("host {host} at {}", world.now);
-                let order =
+                let write =
                     WriteRequest { topic: "sim".to_owned(), content, number: None, key: None };
-                let answer = world.request_blocking(host, Request::Write(Box::new(order)));
+                let answer = world.request_blocking(host, Request::Write(Box::new(write)));
                 if let Some(Answer::Written(Ok(number))) = answer {
                     self.set_progress(host, Progress::Writing(number));
                 }

@@ -14,8 +14,9 @@ use crate::world::World;
 /// For how long the manual lets a member send a store call. The node's own constant is not used,
 /// so that a change of it is noticed.
 const STATED_EXPIRY_MS: u64 = 30_000;
-/// The longest pause before a client asks again, and before one does so that has its final answer.
+/// The longest pause before a client asks again.
 const RETRY_PAUSE_MS_MAX: u64 = 8_000;
+/// The longest pause before a client asks again although it has its final answer.
 const LATE_RETRY_PAUSE_MS_MAX: u64 = 200_000;
 
 /// All writes of a run.
@@ -51,7 +52,8 @@ impl Clients {
 
     /// Makes a few new writes through a host. Some differ only in their keys.
     pub(super) fn add_burst(&mut self, world: &mut World, host: usize) {
-        for _ in 0..=self.rng.below(3) {
+        let write_count = 1 + self.rng.below(3);
+        for _ in 0..write_count {
             let id = self.writes.len() as u64;
             let is_store_call = self.rng.one_in(3);
             let is_alike = !is_store_call && self.rng.one_in(3);
