@@ -1,5 +1,5 @@
-//! Runs of small, busy networks that make the switch while things go wrong, after which proposers
-//! forge (`docs/protocol/24-proposers-blocks.md`).
+//! Runs of small, busy networks that make the *switch* while things go wrong. The switch is the vote
+//! after which the proposer of a view forges blocks (`docs/protocol/24-proposers-blocks.md`).
 //!
 //! The rounds of an ordinary run take an hour, so most of its events are idle ones. Here a round
 //! takes at most a minute, and clients write in bursts. The faults and the checks are the same.
@@ -149,7 +149,8 @@ fn draw_plan(mix: &Mix, scope: &FaultScope, rng: &mut Rng) -> Vec<Fault> {
     if matches!(mix, Mix::Default | Mix::Percent(_)) {
         let kinds = plan.iter().map(|fault| fault.kind).filter(|kind| kind.is_byzantine());
         let kinds: BTreeSet<FaultKind> = kinds.collect();
-        let kept = kinds.iter().nth(rng.index(kinds.len().max(1))).copied();
+        let drawn_index = rng.index(kinds.len().max(1));
+        let kept = kinds.iter().nth(drawn_index).copied();
         plan.retain(|fault| {
             if fault.kind.is_byzantine() {
                 Some(fault.kind) == kept

@@ -73,8 +73,8 @@ impl WatchClient {
         has_line: bool,
         now: u64,
     ) -> bool {
-        let (due, wait) = self.retries.get(&(to, occasion)).copied().unwrap_or_default();
-        if now < due {
+        let (retry_at, wait) = self.retries.get(&(to, occasion)).copied().unwrap_or_default();
+        if now < retry_at {
             return false;
         }
         if occasion == Occasion::Away && !self.trusts_connection(has_line, now) {

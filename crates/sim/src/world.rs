@@ -163,7 +163,7 @@ pub(crate) struct World {
     pub event_observer: Option<EventObserver>,
     /// The memory limits of every node.
     pub limits: Limits,
-    /// From how many voters on nodes ask for votes, if that is not to be their own number.
+    /// Overrides the number of voters from which on nodes ask for votes. `None` keeps the default.
     pub voters_for_polling: Option<usize>,
     /// The addresses that the name server knows.
     pub names: BTreeMap<HostName, Vec<IpAddr>>,
@@ -272,9 +272,9 @@ impl World {
     /// Runs all events up to and including `time`. Stops early if there are too many violations.
     pub(crate) fn run_until(&mut self, time: u64) {
         while !self.checks.should_stop() {
-            let Some((now, next)) = self.queue.pop(time) else { break };
+            let Some((now, item)) = self.queue.pop(time) else { break };
             self.now = now;
-            match next {
+            match item {
                 DueItem::Wake(host) => self.deliver(host, Input::Wake, 0),
                 DueItem::Task(task) => self.perform_task(task),
             }
@@ -389,8 +389,9 @@ impl World {
     /// Blames a process that still follows the tip `than`, although it holds a better chain.
     fn check_tip_switched(&mut self, process: Process, than: Point) {
         let Process { host, incarnation } = process;
-        let stays = self.hosts[host].incarnation == incarnation && self.checks.tips[host] == than;
-        if stays
+        let has_same_tip =
+            self.hosts[host].incarnation == incarnation && self.checks.tips[host] == than;
+        if has_same_tip
             && let Some(better) = self.checks.find_better_tip(host, &self.hosts[host], self.now)
         {
             let worse = self.checks.oracle.describe(&than.hash);

@@ -202,13 +202,13 @@ impl World {
         let to = self.net.remote_host(peer);
         let now = self.now;
         let mut lost = 0;
-        for loss in &mut self.vote_drop_rules {
-            let votes = count_matching_votes(message, loss);
+        for rule in &mut self.vote_drop_rules {
+            let votes = count_matching_votes(message, rule);
             if votes == 0 {
                 continue;
             }
-            let since = *loss.since.get_or_insert(now);
-            if loss.to[to] && now < since + loss.for_ms {
+            let since = *rule.since.get_or_insert(now);
+            if rule.to[to] && now < since + rule.for_ms {
                 lost += votes;
             }
         }
@@ -225,8 +225,8 @@ fn connection_of(input: &Input) -> Option<PeerId> {
     Some(*peer)
 }
 
-/// Counts the votes in a message that match `loss`, including those in a prepare quorum.
-fn count_matching_votes(message: &PeerMessage, loss: &VoteDropRule) -> u64 {
+/// Counts the votes in a message that match `rule`, including those in a prepare quorum.
+fn count_matching_votes(message: &PeerMessage, rule: &VoteDropRule) -> u64 {
     let mut quorum = None;
     if let PeerMessage::Prepared(prepared) = message {
         quorum = Some(&**prepared);
@@ -234,8 +234,8 @@ fn count_matching_votes(message: &PeerMessage, loss: &VoteDropRule) -> u64 {
     if let PeerMessage::Proposal(proposal) = message {
         quorum = proposal.prepared.as_ref();
     }
-    let whole = match quorum {
-        Some(quorum) if quorum.checkpoint.index == loss.index && loss.step == Step::Prepare => {
+    let in_quorum = match quorum {
+        Some(quorum) if quorum.checkpoint.index == rule.index && rule.step == Step::Prepare => {
             quorum.signatures.len()
         }
         Some(_) | None => 0,
@@ -243,7 +243,7 @@ fn count_matching_votes(message: &PeerMessage, loss: &VoteDropRule) -> u64 {
     let single = message
         .votes()
         .iter()
-        .filter(|vote| vote.index == loss.index && vote.step == loss.step)
+        .filter(|vote| vote.index == rule.index && vote.step == rule.step)
         .count();
-    (single + whole) as u64
+    (single + in_quorum) as u64
 }

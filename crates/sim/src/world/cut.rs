@@ -67,8 +67,8 @@ impl World {
             return;
         };
         let cut = self.vote_partitions[at];
-        let over = cut.until.unwrap_or(self.plan[index].until) <= self.now;
-        if !over {
+        let ends_at = cut.until.unwrap_or(self.plan[index].until);
+        if self.now < ends_at {
             return;
         }
         self.vote_partitions.remove(at);
@@ -77,12 +77,12 @@ impl World {
         }
     }
 
-    /// Partitions the network if a cut waits for this message. Called before and after sending, as
-    /// `is_out` says.
-    pub(super) fn trigger_vote_partition(&mut self, message: &PeerMessage, is_out: bool) {
+    /// Partitions the network if a cut waits for this message. It is called both before and after
+    /// the message is sent.
+    pub(super) fn trigger_vote_partition(&mut self, message: &PeerMessage, is_sent: bool) {
         let Some(trigger) = trigger_of(message) else { return };
         let waiting = self.vote_partitions.iter().position(|cut| {
-            cut.until.is_none() && cut.trigger == trigger && cut.starts_after_send == is_out
+            cut.until.is_none() && cut.trigger == trigger && cut.starts_after_send == is_sent
         });
         let Some(at) = waiting else { return };
         let cut = self.vote_partitions[at];
