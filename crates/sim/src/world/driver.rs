@@ -1,5 +1,6 @@
-//! The driver of each host: events into its node, and its outputs carried out, until a crash. The
-//! [`Supervisor`] says in which order, and what follows when a barrier fails.
+//! Drives each host: passes events to its node, and carries out the node's outputs until the host
+//! crashes. The [`Supervisor`] decides the order of the outputs, and what follows when a write to the
+//! disk fails.
 
 use std::rc::Rc;
 
@@ -98,7 +99,8 @@ impl World {
     /// Passes one input to a host's node, carries out the outputs, and sets the node's timer.
     pub(crate) fn deliver(&mut self, index: usize, input: Input, frame: u64) {
         if let Some(waiting) = &mut self.hosts[index].frozen_inputs {
-            return waiting.push((input, frame));
+            waiting.push((input, frame));
+            return;
         }
         match self.hosts[index].processor.admit(self.now, input, frame) {
             Some((input, frame)) => self.handle_input(index, input, frame),
@@ -107,7 +109,8 @@ impl World {
     }
 
     fn handle_input(&mut self, index: usize, input: Input, frame: u64) {
-        if self.kill_if_spinning(index) {
+        let was_killed = self.kill_if_spinning(index);
+        if was_killed {
             return;
         }
 
@@ -190,7 +193,7 @@ impl World {
         Output::Send { peers: peers.clone(), message: Rc::new(PeerMessage::Votes(votes)) }
     }
 
-    /// Packed votes one by one, if a wrapper or a script is there to read it.
+    /// The input with its packed votes unpacked, if the host has a wrapper or a script to read them.
     fn unpack_received_votes(&self, index: usize, input: &Input) -> Option<Input> {
         let host = &self.hosts[index];
         let Input::Received { peer, message, bytes } = input else { return None };
@@ -250,7 +253,8 @@ impl World {
         }
         loop {
             if let Some(crash) = self.hosts[index].count_down_crash() {
-                return self.crash(index, crash);
+                self.crash(index, crash);
+                return;
             }
             // A node that has stopped for good has no supervisor any more.
             let Some(supervisor) = &mut self.hosts[index].supervisor else { return };

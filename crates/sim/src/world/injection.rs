@@ -133,9 +133,10 @@ impl World {
             let sides: Vec<usize> = (0..hosts).map(|_| usize::from(rng.one_in(2))).collect();
             return paths_across(&sides);
         }
-        let one = rng.index(hosts);
-        let to = (0..hosts).filter(|to| fault.amount == 0 || *to == one);
-        to.filter(|to| *to != fault.host).map(|to| (fault.host, to)).collect()
+        let drawn_target = rng.index(hosts);
+        let cuts_all_paths = fault.amount == 0;
+        let targets = (0..hosts).filter(|to| cuts_all_paths || *to == drawn_target);
+        targets.filter(|to| *to != fault.host).map(|to| (fault.host, to)).collect()
     }
 
     fn schedule_timeouts(&mut self, from: usize, to: usize) {
@@ -245,8 +246,8 @@ impl World {
         self.apply_outputs(index, outputs);
         self.set_timer(index);
         let slot = self.participants.network.clock.slot_ms;
-        let next = self.now + slot / 2 + self.rng.below(slot);
-        self.queue.add(next, Task::SendUnsolicited(index));
+        let next_send_at = self.now + slot / 2 + self.rng.below(slot);
+        self.queue.add(next_send_at, Task::SendUnsolicited(index));
     }
 
     /// The peers of a host that have proven who they are.
@@ -281,8 +282,8 @@ impl World {
                 self.queue.add(self.now + TIP_SWITCH_DEADLINE_MS, task);
             }
         }
-        let next = self.now + self.participants.network.clock.slot_ms / 3;
-        self.queue.add(next, Task::Inspect);
+        let next_check_at = self.now + self.participants.network.clock.slot_ms / 3;
+        self.queue.add(next_check_at, Task::Inspect);
     }
 }
 

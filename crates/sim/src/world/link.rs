@@ -52,19 +52,22 @@ impl World {
             if !self.net.is_partitioned(index, target) {
                 if self.hosts[target].node().is_none() {
                     let task = Task::DialFailed { process, endpoint, why: DialError::Refused };
-                    return self.queue.add(now + round_trip, task);
+                    self.queue.add(now + round_trip, task);
+                    return;
                 }
                 let ends = [process, self.current_process(target)];
                 let peer = self.net.connect(ends, None);
                 // One round trip for TCP, one for the first two messages of the handshake.
-                return self.queue.add(now + 2 * round_trip, Task::Open { peer, origin });
+                self.queue.add(now + 2 * round_trip, Task::Open { peer, origin });
+                return;
             }
         }
 
         if punches && !self.hosts[index].is_internet_down {
             self.nat_holes.punch(own, endpoint, incarnation, now);
             let task = Task::PunchFailed { process, endpoint };
-            return self.queue.add(now + self.net.dial_timeout_ms(), task);
+            self.queue.add(now + self.net.dial_timeout_ms(), task);
+            return;
         }
         let task = Task::DialFailed { process, endpoint, why: DialError::Silent };
         self.queue.add(now + self.net.dial_timeout_ms(), task);
@@ -103,7 +106,8 @@ impl World {
     /// that began by this time.
     fn fail_pending_hole_punch(&mut self, host: usize, endpoint: Endpoint, dialled_by: u64) {
         let Host { incarnation, endpoint: own, .. } = self.hosts[host];
-        if self.nat_holes.end_dial(own, endpoint, incarnation, dialled_by) {
+        let was_waiting = self.nat_holes.end_dial(own, endpoint, incarnation, dialled_by);
+        if was_waiting {
             self.deliver(host, Input::DialFailed { endpoint, why: DialError::Silent }, 0);
         }
     }
@@ -164,9 +168,9 @@ impl World {
             self.fail_pending_hole_punch(self.net.end(peer).host, dialler, self.now);
         }
         if !self.is_end_alive(peer) {
-            return self
-                .queue
+            self.queue
                 .add(self.now, Task::ConnectionLost { peer: other_end(peer), fault: Blame::None });
+            return;
         }
         self.net.open(peer, self.now);
         self.notify_connected(peer, origin, false);
@@ -175,19 +179,20 @@ impl World {
     fn notify_connected(&mut self, peer: PeerId, origin: ConnectionOrigin, dialled: bool) {
         // The same two incarnations always get the same handshake hash. Their signatures of it are
         // then cached, and signing would otherwise dominate a run.
-        let end = self.net.end(PeerId(peer.0 & !1));
-        let far = self.net.end(PeerId(peer.0 | 1));
-        let ends = [end.host, far.host].map(|host| (host as u64).to_be_bytes());
-        let lives = [end.incarnation, far.incarnation]
+        let dialling_end = self.net.end(PeerId(peer.0 & !1));
+        let accepting_end = self.net.end(PeerId(peer.0 | 1));
+        let hosts = [dialling_end.host, accepting_end.host].map(|host| (host as u64).to_be_bytes());
+        let incarnations = [dialling_end.incarnation, accepting_end.incarnation]
             .map(|incarnation| u64::from(incarnation).to_be_bytes());
-        let channel = hash("channel", &[&ends.concat(), &lives.concat()]);
+        let channel = hash("channel", &[&hosts.concat(), &incarnations.concat()]);
 
         let host = self.net.end(peer).host;
-        let dialler = self.hosts[end.host].endpoint;
+        let dialler = self.hosts[dialling_end.host].endpoint;
         let endpoint = match origin {
             ConnectionOrigin::Relayed(ticket) => {
                 let channel = hash("relayed", &[&channel.0]);
-                return self.deliver(host, Input::Relayed { peer, ticket, channel }, 0);
+                self.deliver(host, Input::Relayed { peer, ticket, channel }, 0);
+                return;
             }
             ConnectionOrigin::Dialled(endpoint) | ConnectionOrigin::Punched(endpoint)
                 if dialled =>
@@ -268,7 +273,7 @@ impl World {
         // Later kinds are rare, so a sample would miss some of them.
         let is_sampled =
             frame.number.is_multiple_of(DECODE_CHECK_ONE_IN) || bytes.len() > 16 * 1024;
-        if is_sampled || message.kind() >= KIND_LATER && self.hosts[index].honest {
+        if is_sampled || (message.kind() >= KIND_LATER && self.hosts[index].honest) {
             self.check_frame(index, &message, &bytes);
         }
 
@@ -276,7 +281,7 @@ impl World {
         let unpacked = unpack_votes(&self.hosts[index], &message).map(PeerMessage::Votes);
         let plain = unpacked.as_ref().unwrap_or(&message);
         self.trigger_vote_partition(&message, false);
-        let drops = self.hosts[index].disconnects_after_bodies
+        let disconnects = self.hosts[index].disconnects_after_bodies
             && matches!(&*message, PeerMessage::Bodies { .. });
         for peer in peers.iter().copied() {
             if self.should_drop(plain, peer) || self.is_lost_before_crash(&message) {
@@ -284,7 +289,7 @@ impl World {
             }
             self.traffic[index].sent(&frame);
             self.transmit(peer, &frame);
-            if drops {
+            if disconnects {
                 self.queue.add(self.now, Task::ConnectionLost { peer, fault: Blame::None });
             }
         }
@@ -311,9 +316,9 @@ impl World {
         let kind = message.kind();
         let body = bytes.get(FRAME_HEAD..).unwrap_or_default();
         let fits = body_max(kind).is_ok_and(|most| body.len() <= most);
-        let same =
+        let decodes_to_same =
             PeerMessage::from_body(kind, body).is_ok_and(|read| read.as_ref() == Some(message));
-        if !fits || !same {
+        if !fits || !decodes_to_same {
             let what = format!("sends a frame of kind {kind} that no peer reads");
             self.checks.blame(self.now, index, what);
         }

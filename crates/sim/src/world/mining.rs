@@ -57,7 +57,8 @@ impl World {
             }
             let Some(node) = host.node() else { return };
             if host.ledger_view == LedgerView::Lying {
-                return self.send_false_readings(index);
+                self.send_false_readings(index);
+                return;
             }
             let Some(news) = self.ledger.news(host.ledger_view, node.ledger().tip()) else {
                 return;

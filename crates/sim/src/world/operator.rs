@@ -1,16 +1,18 @@
 //! What operators do after faults that no node can recover from alone (`docs/friends/recovery.md`).
 //!
-//! Voters sign a seal and keep its block; then the databases of all who had both are replaced by
-//! older copies. Their votes bind them to a block that nobody has any more, so this index is never
-//! sealed again. It takes a network of one or two members. The way out is a checkpoint for the
-//! index in the network file, as for voters that are gone for good. If several seals are lost, each
-//! needs a checkpoint of its own.
+//! In a network of one or two members, the voters may sign a seal, and then all databases with the
+//! seal's block may be replaced by older copies. The votes bind the voters to a block that nobody has
+//! any more, so this index is never sealed again. The way out is a checkpoint for the index in the
+//! network file, as for voters that are gone for good. If several seals are lost, each needs a
+//! checkpoint of its own.
 //!
-//! The same is needed when a voter has locked a checkpoint, and the only copy of the prepare quorum
-//! was in the database that it has lost. It prepares nothing else, and nobody can propose that
-//! checkpoint again. If the others are no quorum without it, each view fails. And it is needed when
-//! that database had the only copy of a certificate: a voter that has gone on to the next seal
-//! never votes on the one before again.
+//! Two other losses need a listed checkpoint too:
+//!
+//! - A voter has locked a checkpoint, and has lost the database with the only copy of the prepare
+//!   quorum. It prepares nothing else, and nobody can propose that checkpoint again. If the others
+//!   are no quorum without this voter, each view fails.
+//! - The lost database had the only copy of a certificate. A voter that has gone on to the next seal
+//!   never votes on the previous seal again.
 
 use std::rc::Rc;
 
@@ -43,7 +45,8 @@ impl World {
             let patience = OPERATOR_WAIT_SLOTS * self.participants.network.clock.slot_ms;
             let until = *self.prepare_quorum_lost_since.get_or_insert(self.now) + patience;
             if self.now < until {
-                return self.queue.add(until, Task::RecoverByOperators);
+                self.queue.add(until, Task::RecoverByOperators);
+                return;
             }
         }
         self.make_founder_forget_lost_seal();

@@ -94,7 +94,8 @@ impl World {
                 Decision::Set(Setting { parameter, value: 900 + version % 100 })
             }
         };
-        self.vote(host, round, decision, draw % 16 != 1);
+        let is_for = draw % 16 != 1;
+        self.vote(host, round, decision, is_for);
     }
 
     /// Writes `count` records with distinct texts through a host.

@@ -34,7 +34,8 @@ impl World {
             (2, None),
         ];
         let (view, step) = moments[rng.index(moments.len())];
-        let delay_ms = [0, rng.below(100), rng.below(1_000)][rng.index(3)];
+        let delays_ms = [0, rng.below(100), rng.below(1_000)];
+        let delay_ms = delays_ms[rng.index(delays_ms.len())];
         self.vote_crashes.push(VoteCrash { fault, view, step, delay_ms });
     }
 
@@ -81,7 +82,8 @@ impl World {
             let host = &self.hosts[index];
             let percent = if host.router == Router::Open { open_percent } else { closed_percent };
             let down_ms = fault.amount.unsigned_abs() + rng.below(2_000);
-            if rng.below(100) < percent && host.node().is_some() && self.now < fault.until {
+            let is_drawn = rng.below(100) < percent;
+            if is_drawn && host.node().is_some() && self.now < fault.until {
                 let crash = ScheduledCrash {
                     trigger: CrashTrigger::Any,
                     outputs_left: 0,

@@ -67,15 +67,15 @@ impl World {
     /// Runs one poll of a host's watch client, and schedules the next.
     pub(super) fn poll_watch_client(&mut self, host: usize) {
         self.queue.add(self.now + POLL_MS, Task::Watch(host));
-        let untold = self.alarms.check_deadline(host, self.now, &self.hosts_with_open_port());
-        self.report_violation_once(host, untold);
+        let missed_alert = self.alarms.check_deadline(host, self.now, &self.hosts_with_open_port());
+        self.report_violation_once(host, missed_alert);
         let is_isolated = self.is_isolated(host);
         self.clients[host].on_poll(is_isolated, !self.hosts[host].is_internet_down, self.now);
         self.alert_other_owners(host);
         self.alert_own_owner(host);
         if self.hosts[host].honest && self.alarms.are_all_up_long_enough(self.now) {
-            let wrong = self.check_connectivity(host);
-            self.report_violation_once(host, wrong);
+            let violation = self.check_connectivity(host);
+            self.report_violation_once(host, violation);
         }
     }
 
@@ -93,7 +93,9 @@ impl World {
         let has_line = !self.hosts[host].is_internet_down;
         for Notice { member, occasion, .. } in notices {
             let Some(subject_host) = self.participants.host_of(&member) else { continue };
-            if self.clients[host].try_send_alert(subject_host, occasion, has_line, self.now) {
+            let has_arrived =
+                self.clients[host].try_send_alert(subject_host, occasion, has_line, self.now);
+            if has_arrived {
                 self.deliver_mail(Mail {
                     at: self.now,
                     by: host,
@@ -147,10 +149,10 @@ impl World {
     }
 
     fn deliver_mail(&mut self, mail: Mail) {
-        let wrong = self.alarms.record_mail(mail, &self.hosts_with_open_port());
+        let violation = self.alarms.record_mail(mail, &self.hosts_with_open_port());
         // A Byzantine host may be banned, and then it rightly counts as away.
         if self.hosts[mail.subject_host].honest {
-            self.report_violation_once(mail.by, wrong);
+            self.report_violation_once(mail.by, violation);
         }
     }
 
