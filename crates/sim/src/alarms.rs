@@ -10,12 +10,12 @@
 //!    been up for [`CONNECT_GRACE_MS`] before, and the witness stays up. So does the relay, if
 //!    their connection has one. A member that has said goodbye may be restarting, so the deadline
 //!    is [`RESTART_GRACE_MS`] later. There is one exception. If no open port stays up, a witness
-//!    does not hear the earlier watchers that it cannot reach directly, and cannot know whether they
-//!    have sent an alert. If any of these watchers fails too, the witness may wait
+//!    does not hear the earlier watchers that it cannot reach directly, and cannot know whether
+//!    they have sent an alert. If any of these watchers fails too, the witness may wait
 //!    [`WAIT_PER_SILENT_WATCHER_MS`] longer for each watcher that it does not hear.
 //! 3. An outage is reported only once. A second sender is excused if it was down in between, and
-//!    could not hear of the first alert. It is also excused if the first sender was down and no open
-//!    port stayed up, because it then cannot learn that the first sender is back.
+//!    could not hear of the first alert. It is also excused if the first sender was down and no
+//!    open port stayed up, because it then cannot learn that the first sender is back.
 //! 4. When all have been up for [`CONNECT_GRACE_MS`], no node calls itself cut off, every two are
 //!    connected, and each has its watchers. So no outage escapes the second limit for lack of a
 //!    witness. `world/watch.rs` checks this one, since it looks into nodes.

@@ -16,8 +16,8 @@
 //! | whether the payouts are right | `coin/money.rs` |
 //!
 //! A run has a launch, then the rounds with faults, and then as many rounds as the network and its
-//! people need to settle. `coin/search.rs` draws nothing at random, but tries all short sequences of
-//! mistakes.
+//! people need to settle. `coin/search.rs` draws nothing at random, but tries all short sequences
+//! of mistakes.
 
 pub(crate) mod attendance;
 pub(crate) mod commands;

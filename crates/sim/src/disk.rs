@@ -2,8 +2,8 @@
 //!
 //! Only whole batches are written. What was written survives a crash of the process, but a power cut
 //! loses the newest batches if they were not flushed. A restored backup brings old tables back. The
-//! sign state lives outside the chain's directory, so a restore leaves it as it is, unless a scenario
-//! sets `Disk::sign_state_restore_mode`.
+//! sign state lives outside the chain's directory, so a restore leaves it as it is, unless a
+//! scenario sets `Disk::sign_state_restore_mode`.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

@@ -1,5 +1,5 @@
-//! Runs of small, busy networks that make the *switch* while things go wrong. The switch is the vote
-//! after which the proposer of a view forges blocks (`docs/protocol/24-proposers-blocks.md`).
+//! Runs of small, busy networks that make the *switch* while things go wrong. The switch is the
+//! vote after which the proposer of a view forges blocks (`docs/protocol/24-proposers-blocks.md`).
 //!
 //! The rounds of an ordinary run take an hour, so most of its events are idle ones. Here a round
 //! takes at most a minute, and clients write in bursts. The faults and the checks are the same.

@@ -214,8 +214,8 @@ impl ByzantineProposer {
         false
     }
 
-    /// Answers another voter's proposal by proposing its checkpoint again, in the next view in which
-    /// this host is the proposer.
+    /// Answers another voter's proposal by proposing its checkpoint again, in the next view in
+    /// which this host is the proposer.
     pub(crate) fn copy_proposal(
         &mut self,
         peer: PeerId,

@@ -1,6 +1,6 @@
 //! Checks, at the moment of signing, that a prepare is for a block on its voter's disk. The block
-//! must be the tip of the voter's own chain (`docs/protocol.md` §10), or a proposer's block that the
-//! voter may prepare (§24).
+//! must be the tip of the voter's own chain (`docs/protocol.md` §10), or a proposer's block that
+//! the voter may prepare (§24).
 //!
 //! A check at the moment of sending would be too late. A voter without peers sends its vote to the
 //! first peer that connects, and a voter that has crashed repeats its last vote after the restart.

@@ -1,5 +1,5 @@
-//! Checks the seals that hosts store (`docs/protocol.md` §10). Each index has only one checkpoint, no
-//! host takes a seal back, and each seal has the right voters and the right state.
+//! Checks the seals that hosts store (`docs/protocol.md` §10). Each index has only one checkpoint,
+//! no host takes a seal back, and each seal has the right voters and the right state.
 
 use std::collections::{BTreeMap, BTreeSet};
 

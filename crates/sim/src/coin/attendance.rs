@@ -1,8 +1,8 @@
 //! Checks that a registered board which ran and was connected has its shares while the chain grew.
 //!
 //! The world notes from time to time which hosts have no trouble. If such a host forged a block of
-//! the sealed chain late in a round, then the round's blocks must show a block or a message of every
-//! other host without trouble.
+//! the sealed chain late in a round, then the round's blocks must show a block or a message of
+//! every other host without trouble.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

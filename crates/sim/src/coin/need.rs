@@ -1,6 +1,5 @@
-//! Judges from the simulated world, without asking the nodes, whether the voters are able to seal.
-//! If they are able and still make no seal, the node has a bug, which a restart by the keepers would
-//! hide.
+//! Judges from the state of the simulated world whether the voters are able to seal. If they are
+//! able and still make no seal, the node has a bug, which a restart by the keepers would hide.
 
 use hypernode_core::contract::tables;
 use hypernode_core::rules::quorum::exceeds_two_thirds;

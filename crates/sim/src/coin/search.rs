@@ -92,8 +92,8 @@ pub fn try_sequence(number: u64) -> Outcome {
     let kinds =
         (0..STEPS_PER_SEQUENCE).rev().map(|place| number / STEP_KINDS.pow(place) % STEP_KINDS);
     let steps = Vec::from_iter(kinds.map(Step::numbered));
-    // Neighbouring sequences differ only in one member. So the keeper's node is drawn, which keeps it
-    // independent of that member.
+    // Neighbouring sequences differ only in one member. So the keeper's node is drawn, which keeps
+    // it independent of that member.
     let keeper_home = Rng::from_text(&number.to_string()).index(MEMBERS);
     try_steps(&steps, keeper_home)
 }

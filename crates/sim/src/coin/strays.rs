@@ -1,5 +1,5 @@
-//! Stray restarts: restarts that nobody needs. A hasty keeper or a thief sends one beside a node that
-//! is cut off, while the other nodes may go on sealing.
+//! Stray restarts: restarts that nobody needs. A hasty keeper or a thief sends one beside a node
+//! that is cut off, while the other nodes may go on sealing.
 
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::SecretKey;

@@ -1,6 +1,6 @@
 //! The oracle's rule for which messages of a block show that their senders are active, or *heard*
-//! (`docs/protocol.md` §6). On a ledger network with today's rules, only a heartbeat with the tag of
-//! a recent seal counts. On other networks, every message counts.
+//! (`docs/protocol.md` §6). On a ledger network with today's rules, only a heartbeat with the tag
+//! of a recent seal counts. On other networks, every message counts.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,6 @@
 //! Drives each host: passes events to its node, and carries out the node's outputs until the host
-//! crashes. The [`Supervisor`] decides the order of the outputs, and what follows when a write to the
-//! disk fails.
+//! crashes. The [`Supervisor`] decides the order of the outputs, and what follows when a write to
+//! the disk fails.
 
 use std::rc::Rc;
 
@@ -193,7 +193,8 @@ impl World {
         Output::Send { peers: peers.clone(), message: Rc::new(PeerMessage::Votes(votes)) }
     }
 
-    /// The input with its packed votes unpacked, if the host has a wrapper or a script to read them.
+    /// The input with its packed votes unpacked, if the host has a wrapper or a script to read
+    /// them.
     fn unpack_received_votes(&self, index: usize, input: &Input) -> Option<Input> {
         let host = &self.hosts[index];
         let Input::Received { peer, message, bytes } = input else { return None };

@@ -1,9 +1,9 @@
 //! What operators do after faults that no node can recover from alone (`docs/friends/recovery.md`).
 //!
 //! In a network of one or two members, the voters may sign a seal, and then all databases with the
-//! seal's block may be replaced by older copies. The votes bind the voters to a block that nobody has
-//! any more, so this index is never sealed again. The way out is a checkpoint for the index in the
-//! network file, as for voters that are gone for good. If several seals are lost, each needs a
+//! seal's block may be replaced by older copies. The votes bind the voters to a block that nobody
+//! has any more, so this index is never sealed again. The way out is a checkpoint for the index in
+//! the network file, as for voters that are gone for good. If several seals are lost, each needs a
 //! checkpoint of its own.
 //!
 //! Two other losses need a listed checkpoint too:
@@ -11,8 +11,8 @@
 //! - A voter has locked a checkpoint, and has lost the database with the only copy of the prepare
 //!   quorum. It prepares nothing else, and nobody can propose that checkpoint again. If the others
 //!   are no quorum without this voter, each view fails.
-//! - The lost database had the only copy of a certificate. A voter that has gone on to the next seal
-//!   never votes on the previous seal again.
+//! - The lost database had the only copy of a certificate. A voter that has gone on to the next
+//!   seal never votes on the previous seal again.
 
 use std::rc::Rc;
 
