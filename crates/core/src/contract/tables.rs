@@ -73,10 +73,10 @@ pub enum Table {
     Ballot,
     /// public key → an entry of the address book, which says where a member can be reached.
     Endpoints,
-    /// one-time key of an invitation → [`StoredJoinRequest`](crate::membership::join_requests::Invited), the
+    /// one-time key of an invitation → [`StoredJoinRequest`](crate::friends::join_requests::StoredJoinRequest), the
     /// request of who has used it.
     JoinRequests,
-    /// number → [`RequestedRecord`](crate::records::own_records::OrderedRecord), what our clients
+    /// number → [`RequestedRecord`](crate::records::own_records::RequestedRecord), what our clients
     /// want to have written.
     Outbox,
     /// number → height of the block that holds this record of ours, or held it before it was

@@ -18,8 +18,8 @@ use super::member_test::TestReport;
 use super::network::Network;
 use super::record::Record;
 
-/// The longest encoded message, in bytes. The longest so far holds a record, which takes 1,200; the
-/// rest is room for later kinds.
+/// The longest encoded message, in bytes. A record with long content may be longer by
+/// `LONG_CONTENT_MAX`.
 pub const TX_BYTES_MAX: usize = 4096;
 
 /// A signed message of a masternode.
