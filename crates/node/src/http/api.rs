@@ -194,13 +194,13 @@ impl Api {
     }
 
     fn serve_socket(&mut self, listener: UnixListener) {
-        let next = async move || {
+        let next_client = async move || {
             let (stream, _) = listener.accept().await?;
             let user =
                 sockopt::socket_peercred(&stream).map_or(0, |credentials| credentials.uid.as_raw());
             Ok(((stream, Listener::Socket), user))
         };
-        self.socket.accepting = Some(self.accept(Job::Api, &self.socket.connections, next));
+        self.socket.accepting = Some(self.accept(Job::Api, &self.socket.connections, next_client));
     }
 
     /// Starts to answer on a TCP port, too. If `bound` is `None`, the port is bound in the
@@ -210,7 +210,7 @@ impl Api {
         let listener = OnceCell::new();
         let port = Rc::new(port);
         self.service.port.replace(Some(Rc::clone(&port)));
-        let next = async move || {
+        let next_client = async move || {
             let listen = async || {
                 let bound = match bound.take() {
                     Some(bound) => Ok(bound),
@@ -233,14 +233,14 @@ impl Api {
             let via = Listener::Port { port: Rc::clone(&port), client: client.ip(), own };
             Ok(((stream, via), client_id(client.ip())))
         };
-        self.port.accepting = Some(self.accept(Job::Page, &self.port.connections, next));
+        self.port.accepting = Some(self.accept(Job::Page, &self.port.connections, next_client));
     }
 
     fn accept<S: AsyncRead + AsyncWrite + Unpin + 'static>(
         &self,
         job: Job,
         connections: &Connections,
-        next: impl AsyncFn() -> io::Result<((S, Listener), u32)> + 'static,
+        next_client: impl AsyncFn() -> io::Result<((S, Listener), u32)> + 'static,
     ) -> Task<()> {
         let executor = Rc::downgrade(&self.executor);
         let service = Rc::clone(&self.service);
@@ -258,7 +258,8 @@ impl Api {
             }
         };
         self.service.handle.tasks.spawn(&self.executor, job, async move || {
-            let Err(error) = connections.accept(&executor, CONNECTIONS_MAX, &next, &serve).await;
+            let Err(error) =
+                connections.accept(&executor, CONNECTIONS_MAX, &next_client, &serve).await;
             error.to_string()
         })
     }

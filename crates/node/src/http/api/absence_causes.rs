@@ -1,5 +1,6 @@
-//! What the shell knows about why members are away. The core sees only silence or a goodbye, which
-//! alerts would call a power cut or a board that was switched off.
+//! Why members are away, as far as the program around the core knows. The core sees only silence or
+//! a goodbye. Without these causes, an alert would blame a power cut or a board that was switched
+//! off.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +13,8 @@ use hypernode_core::types::message::PeerMessage;
 
 use crate::api_types::{KnownCauses, display_name};
 
-/// The announcement explains only an absence that begins within this time.
+/// A member's announcement that it starts over explains only an absence that begins within this
+/// time.
 const GOODBYE_WITHIN_MS: u64 = 60_000;
 
 /// The causes that this process has learned.
@@ -20,14 +22,14 @@ const GOODBYE_WITHIN_MS: u64 = 60_000;
 pub struct AbsenceCauses {
     /// The missing members that answer through the mailbox.
     pub running: Vec<PublicKey>,
-    /// The warning about those of them that a closed port keeps away.
+    /// The warning about the running members that are missing because a port is closed.
     pub blocked_port: Option<Reason>,
     /// When members have announced that they start over.
     started_over: BTreeMap<PublicKey, Timestamp>,
 }
 
 impl AbsenceCauses {
-    /// Notes a member's announcement, and ignores all other messages.
+    /// Notes a member's announcement that it starts over, and ignores all other messages.
     pub(crate) fn on_message(
         &mut self,
         node: &Node,

@@ -1,5 +1,5 @@
-//! Who may ask what. On the Unix socket the file's permissions have decided; on the port, tokens
-//! do.
+//! Decides which requests a client may make. A client of the Unix socket may make all, since the
+//! socket file's permissions have let it in. On the TCP port, the client's token decides.
 
 use std::net::IpAddr;
 use std::rc::Rc;
@@ -144,7 +144,8 @@ impl Access {
         Contact::parse_own(placeholder).ok()
     }
 
-    /// The error of a program that was given a secret and may repeat it, or a placeholder.
+    /// A program's error, or a placeholder for a client that may not see secrets. The error may
+    /// repeat a secret that the program was given.
     pub(crate) fn visible_error(self, error: Option<String>) -> Option<String> {
         let hidden = "only the node's owner may see why";
         error.map(|error| if self.sees_secrets() { error } else { hidden.to_owned() })

@@ -125,13 +125,13 @@ pub(crate) fn serve_round(request: &ApiRequest<'_>) -> ApiResult {
     let network = engine.network();
     let now = request.now();
 
-    let present = network.clock.at(now.wall).map(|(round, _)| round);
-    let round = request.query.number("round").map(Round).or(present);
+    let current_round = network.clock.at(now.wall).map(|(round, _)| round);
+    let round = request.query.number("round").map(Round).or(current_round);
     let round = round.unwrap_or(network.first_round);
     // The schedule of later rounds depends on future seals, and their times could overflow.
-    let last = present.unwrap_or(network.first_round).next();
-    if round > last {
-        let message = format!("the jurors are drawn only up to round {last}");
+    let last_drawn = current_round.unwrap_or(network.first_round).next();
+    if round > last_drawn {
+        let message = format!("the jurors are drawn only up to round {last_drawn}");
         return Err(ApiError::not_found(message).with_advice("ask for an earlier round"));
     }
     past::require_unpruned_round(&engine, round)?;
@@ -261,9 +261,9 @@ pub(crate) fn serve_recent_blocks(request: &ApiRequest<'_>) -> ApiResult {
     let count = request.query.bounded_number("count", RECENT_BLOCKS_MAX, RECENT_BLOCKS_MAX)?;
     let engine = request.engine();
     let count = usize::try_from(count).expect("at most 256");
-    let held = engine.recent();
-    let surplus = held.len().saturating_sub(count);
-    let blocks = held.skip(surplus).copied().collect();
+    let recent = engine.recent();
+    let surplus = recent.len().saturating_sub(count);
+    let blocks = recent.skip(surplus).copied().collect();
     ok("hypernode.recent/1", RecentDocument { blocks })
 }
 

@@ -14,13 +14,15 @@ use crate::api_types::{Invitation, ListingDocument};
 /// Opens the backup file in a request. Returns its summary, and the setup request that restores it.
 pub type BackupOpener = fn(&Value) -> Result<(Value, Value), ApiError>;
 
-/// Prepares the files of a change. That takes the configuration, which the API does not know.
+/// Prepares the files of a change. This is a trait because the work needs the configuration, which
+/// the API does not know.
 ///
 /// After one of the `plan_` methods has succeeded, the next start carries the change out.
 pub trait ChangeFiles {
     /// The invitation in a pasted text, or else the summary of the public network that it names.
     fn preview(&self, text: &str) -> Result<(Option<Invitation>, Value), ApiError>;
-    /// A plain function, since it takes seconds and so runs on another thread.
+    /// The function that opens a backup file. It is not a method, since it takes seconds and so runs
+    /// on another thread.
     fn backup_opener(&self) -> BackupOpener;
     /// Validates and stores what a new node is to join or found. It replaces an earlier setup
     /// request.
@@ -57,7 +59,7 @@ pub struct NodeChange {
     /// The members to go on without. Empty for any other change.
     pub(super) gone: RefCell<Vec<String>>,
     pub(super) may_skip_monitors: Cell<bool>,
-    /// Holds a value from an order until `node_change::work` has seen it.
+    /// A request puts a value into this channel, and `node_change::work` takes it out.
     pub(super) wake: (Sender<()>, Receiver<()>),
 }
 
@@ -115,7 +117,7 @@ impl NodeChange {
         self.progress.borrow().state
     }
 
-    /// Whether an order has come during the present step, whose result then no longer counts.
+    /// Whether a request has come during the present step, whose result then no longer counts.
     pub(super) fn has_new_order(&self) -> bool {
         !self.wake.1.is_empty()
     }

@@ -166,10 +166,10 @@ impl ApiError {
             ));
         }
 
-        let most = if has_rules_2 { LONG_CONTENT_MAX } else { CONTENT_MAX };
+        let bytes_max = if has_rules_2 { LONG_CONTENT_MAX } else { CONTENT_MAX };
         let bytes = new.content.len();
-        if bytes > most {
-            let message = format!("the text has {bytes} bytes, at most {most} are possible");
+        if bytes > bytes_max {
+            let message = format!("the text has {bytes} bytes, at most {bytes_max} are possible");
             let action = if bytes <= LONG_CONTENT_MAX {
                 "write it in several records, or wait until `hypernode status` shows rules 2"
             } else {
@@ -195,9 +195,7 @@ impl ApiError {
     }
 
     /// The error for a record that the core refuses to write.
-    ///
-    /// `next_round` is in how many seconds the next round begins.
-    pub(super) fn refused_record(why: WriteRefusal, next_round: u64) -> ApiError {
+    pub(super) fn refused_record(why: WriteRefusal, seconds_to_next_round: u64) -> ApiError {
         match why {
             WriteRefusal::Invalid => ApiError::unprocessable(
                 "bad_record",
@@ -216,7 +214,7 @@ impl ApiError {
             ),
             WriteRefusal::Share => {
                 let message = format!(
-                    "this node has as many texts waiting as it may; there is room again when some of them are sealed, in about {next_round} s"
+                    "this node has as many texts waiting as it may; there is room again when some of them are sealed, in about {seconds_to_next_round} s"
                 );
                 let error = ApiError::new(
                     StatusCode::TOO_MANY_REQUESTS,
@@ -224,7 +222,7 @@ impl ApiError {
                     message,
                     "try again then",
                 );
-                ApiError { retry_after: Some(next_round), ..error }
+                ApiError { retry_after: Some(seconds_to_next_round), ..error }
             }
             WriteRefusal::KeyUsed => ApiError::unprocessable(
                 "key_used",

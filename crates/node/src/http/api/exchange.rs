@@ -131,7 +131,7 @@ impl HttpExchange<'_> {
         may_send: impl Fn(usize) -> bool,
     ) -> Option<EventStream> {
         let is_too_large = Cell::new(false);
-        let (hand_over, handed) = smol::channel::bounded(1);
+        let (events_sender, events_receiver) = smol::channel::bounded(1);
         let respond = async |request| match self.dispatch(request).await {
             Ok(Reply::Whole(_, _, bytes) | Reply::File(_, PageFile { bytes, .. }))
                 if !may_send(bytes.len()) =>
@@ -142,7 +142,7 @@ impl HttpExchange<'_> {
             Ok(Reply::File(status, file)) => file_response(status, file),
             Ok(Reply::Stream(events)) => {
                 // hyper must not answer. The `or` below takes the stream, and drops hyper's future.
-                let _ = hand_over.try_send(*events);
+                let _ = events_sender.try_send(*events);
                 smol::future::pending().await
             }
             Ok(Reply::Redirect(location)) => redirect_response(&location),
@@ -167,7 +167,7 @@ impl HttpExchange<'_> {
             }
             None
         };
-        answered.or(async { handed.recv().await.ok() }).await
+        answered.or(async { events_receiver.recv().await.ok() }).await
     }
 
     /// Finds the route of a request, checks access, and runs the handler.
@@ -262,16 +262,18 @@ impl HttpExchange<'_> {
         Ok(Reply::Stream(Box::new(events)))
     }
 
-    /// `on_socket` is what the client counts as if it has connected there.
+    /// Counts this connection as long-lived, or fails if there are too many. A client of the socket
+    /// has the class `on_socket`, and a client of the port is a guest.
     fn mark_long_lived(&self, on_socket: ClientClass) -> Result<(), ApiError> {
-        let claimant = match self.listener {
+        let class = match self.listener {
             Listener::Socket => on_socket,
             Listener::Port { .. } => ClientClass::Guest,
         };
-        self.service.places.mark_long_lived(self.connection, claimant)
+        self.service.places.mark_long_lived(self.connection, class)
     }
 
-    /// Waits for a permit, unless the body is short. One that is too long is refused at once.
+    /// Waits for a permit to read a long body. A short body needs none, and a body that is too long
+    /// is refused at once.
     async fn wait_for_long_body(
         &self,
         incoming: &Incoming,
@@ -361,8 +363,8 @@ impl HttpExchange<'_> {
             };
             let pause_ms = 1_000 * refusal.retry_after.unwrap_or(0).max(1);
             waited_ms += pause_ms;
-            let is_too_long =
-                writing::quota_wait_ms(request.context(), key).is_none_or(|most| waited_ms > most);
+            let wait_ms_max = writing::quota_wait_ms(request.context(), key);
+            let is_too_long = wait_ms_max.is_none_or(|max| waited_ms > max);
             if is_too_long || self.keep_open_for(pause_ms).is_err() {
                 return Err(refusal);
             }
@@ -386,14 +388,14 @@ impl HttpExchange<'_> {
     ) {
         let (mut reader, mut writer) = smol::io::split(stream);
         // Without `x-accel-buffering`, nginx would hold the events back.
-        let own = [
+        let stream_headers = [
             ("content-type", stream::MEDIA_TYPE),
             ("connection", "close"),
             ("x-accel-buffering", "no"),
         ];
 
         let mut piece = b"HTTP/1.1 200 OK\r\n".to_vec();
-        for (name, value) in SECURITY_HEADERS.into_iter().chain(own) {
+        for (name, value) in SECURITY_HEADERS.into_iter().chain(stream_headers) {
             piece.extend(format!("{name}: {value}\r\n").bytes());
         }
         piece.extend(b"\r\n");

@@ -66,15 +66,22 @@ fn requested_rounds(
     let until = query.number("until").map(|seconds| first_round_from(network, seconds));
     let from = query.number("from").map(Round).or(since);
     // The range includes the round `to`, but no round that begins at the time `until` or later.
-    let to = match (query.number("to").map(Round), until) {
-        (None, Some(next)) if next <= from.unwrap_or_default().max(network.first_round) => {
-            return Err(ApiError::not_found("no round of this network begins in this time"));
-        }
-        (to, next) => to.or(next.map(Round::previous)),
+    let to = match query.number("to") {
+        Some(to) => Round(to),
+        None => match until {
+            Some(first_excluded) => {
+                if first_excluded <= from.unwrap_or_default().max(network.first_round) {
+                    return Err(ApiError::not_found(
+                        "no round of this network begins in this time",
+                    ));
+                }
+                first_excluded.previous()
+            }
+            None => last_sealed,
+        },
     };
 
     let from = from.unwrap_or(network.first_round);
-    let to = to.unwrap_or(last_sealed);
     if from > to {
         return Err(ApiError::bad_query("from is after to"));
     }
@@ -85,17 +92,17 @@ fn first_round_from(network: &Network, unix_seconds: u64) -> Round {
     network.clock.first_round_from(Timestamp(unix_seconds.saturating_mul(1000)))
 }
 
-/// Explains why there are no figures of the rounds `from` to `to`. `last` is the last sealed round.
+/// Explains why there are no figures of the rounds `from` to `to`.
 fn missing_figures_error(
     request: &ApiRequest<'_>,
     engine: &Engine,
     from: Round,
     to: Round,
-    last: Round,
+    last_sealed: Round,
 ) -> ApiError {
     let network = engine.network();
     let first = network.first_round;
-    if (first..=last).contains(&to)
+    if (first..=last_sealed).contains(&to)
         && engine.read(Floor::of).is_ok_and(|floor| floor != Floor::default())
     {
         let message = format!(
@@ -104,12 +111,14 @@ fn missing_figures_error(
         let action = "ask a member that ran at that time";
         return ApiError::new(StatusCode::GONE, "pruned", message, action);
     }
-    if request.query.has_number("until") && to > last {
-        let end = network.clock.start_of(last.next(), Slot(0));
+    if request.query.has_number("until") && to > last_sealed {
+        let end = network.clock.start_of(last_sealed.next(), Slot(0));
         let message = format!("only the time before {} is sealed", format_to_second(end));
         return ApiError::not_found(message).with_advice("end the period earlier");
     }
-    ApiError::not_found(format!("the network has sealed rounds {first} to {last}, and not {to}"))
+    ApiError::not_found(format!(
+        "the network has sealed rounds {first} to {last_sealed}, and not {to}"
+    ))
 }
 
 /// Replaces the digest of a `Bis1` address with its text, if our ledger has that.

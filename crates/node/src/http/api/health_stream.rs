@@ -1,7 +1,7 @@
 //! The node's health as server-sent events, so that a card's light and the alert service need not
 //! poll. An event comes when something has changed, and otherwise as a sign of life.
 //!
-//! A stream has no timer. It looks at the node in the ticks that an idle node has anyway.
+//! A stream has no timer of its own. It checks the health on the ticks that even an idle node has.
 
 use hypernode_core::node::Node;
 use hypernode_core::report::health::Verdict;
@@ -57,7 +57,9 @@ impl HealthStream {
                 handle.alert_service.on_poll(holds_until);
             }
 
-            if self.sent.is_none_or(|(sent, repeat_at)| sent != event || now.mono >= repeat_at) {
+            let should_send =
+                self.sent.is_none_or(|(sent, repeat_at)| sent != event || now.mono >= repeat_at);
+            if should_send {
                 self.sent = Some((event, period_end(now.mono, self.silence_ms_max)));
                 let json = serde_json::to_string(&Document::new(HealthEvent::SCHEMA, event));
                 return Some(format!("data: {}\n\n", json.expect("it is plain data")).into_bytes());
@@ -88,7 +90,8 @@ pub(crate) fn present_event(service: &ApiState, now: Now) -> (HealthEvent, Monot
         digest: digest_situation(service, &verdict, node, now),
     };
 
-    // An owner who is told of a dead board should not wait for our idle pace.
+    // A node that watches other boards uses the brisk pace, so that their owners learn of an outage
+    // sooner.
     let is_watcher = node.is_some_and(|node| node.watchers().watches_others());
     let pace = if is_watcher { IdlePace::BRISK } else { IdlePace::of(engine.network()) };
     let shared = (event, period_end(now.mono, pace.tick_ms));
@@ -100,7 +103,7 @@ pub(crate) fn present_event(service: &ApiState, now: Now) -> (HealthEvent, Monot
 /// count the time.
 fn digest_situation(service: &ApiState, verdict: &Verdict, node: Option<&Node>, now: Now) -> Hash {
     let codes = Vec::from_iter(verdict.reasons.iter().map(|reason| &reason.code));
-    let of_node = node.map(|node| {
+    let node_situation = node.map(|node| {
         let presence = node.presence();
         let watchers = node.watchers();
         let settings = &service.handle.settings;
@@ -116,6 +119,7 @@ fn digest_situation(service: &ApiState, verdict: &Verdict, node: Option<&Node>, 
         (node.newest_seal().index, owner, alert_settings, away, presence.cut_off(), alerts)
     });
 
-    let json = serde_json::to_vec(&(verdict.health, codes, of_node)).expect("it is plain data");
+    let json =
+        serde_json::to_vec(&(verdict.health, codes, node_situation)).expect("it is plain data");
     hash("situation", &[&json])
 }

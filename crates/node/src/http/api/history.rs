@@ -118,22 +118,22 @@ impl StatusHistory {
     /// The rows of the last `hours` hours, and the recent samples.
     pub(crate) fn document(&self, now: Timestamp, hours: u64) -> Result<HistoryDocument, ApiError> {
         let from = (now.0 / HOUR_MS + 1).saturating_sub(hours) * HOUR_MS;
-        let mut hours = match self.file() {
+        let mut rows = match self.file() {
             Some(file) => file.read(now, hours).map_err(|error| {
                 ApiError::storage_failed(format!("status.history: {error}"), "delete that file")
             })?,
             None => Vec::new(),
         };
-        hours.retain(|row| self.current_hour.is_none_or(|present| row.at < present.at));
-        hours.extend(self.current_hour);
+        rows.retain(|row| self.current_hour.is_none_or(|current| row.at < current.at));
+        rows.extend(self.current_hour);
 
         for (&at, &turns) in self.unsaved_turns.range(Timestamp(from)..) {
-            match hours.binary_search_by_key(&at, |row| row.at) {
-                Ok(index) => hours[index] = with_turns(hours[index], turns),
-                Err(index) => hours.insert(index, with_turns(empty_row(at), turns)),
+            match rows.binary_search_by_key(&at, |row| row.at) {
+                Ok(index) => rows[index] = with_turns(rows[index], turns),
+                Err(index) => rows.insert(index, with_turns(empty_row(at), turns)),
             }
         }
-        Ok(HistoryDocument { hours, recent: self.recent_samples.iter().copied().collect() })
+        Ok(HistoryDocument { hours: rows, recent: self.recent_samples.iter().copied().collect() })
     }
 
     /// Measures the time since the last sample, and adds it to the recent samples and to the hour.

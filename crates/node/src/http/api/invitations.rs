@@ -88,9 +88,9 @@ pub(crate) fn serve_join_line(request: &ApiRequest<'_>) -> ApiResult {
 
     let named = join_line::hosts(&network);
     // An address in our home is of no use to strangers, unless the whole network is in that home.
-    let is_local = named.iter().all(HostPort::is_private);
+    let is_local_network = named.iter().all(HostPort::is_private);
     let known = node.other_hosts().into_iter().chain(node.own_hosts());
-    let known = known.filter(|host| is_local || !host.is_private());
+    let known = known.filter(|host| is_local_network || !host.is_private());
 
     let mut added = Vec::new();
     for host in address.into_iter().chain(known) {
@@ -120,20 +120,20 @@ pub(crate) async fn change_invitations(request: &ApiRequest<'_>) -> ApiResult {
     let change = request.parse_json_body("bad_invitation")?;
     if let InvitationChange::Make { key } = change {
         let document = sign_with_present_address(request, &key).await?;
-        submit_order(request.context(), remember_order(key, &document)).await?;
+        submit_request(request.context(), request_to_remember(key, &document)).await?;
         return ok("hypernode.invitation/1", document);
     }
     if let InvitationChange::Line { address } = &change {
-        return create_full_invitation(request, address.as_deref().unwrap_or_default().trim())
-            .await;
+        let address = address.as_deref().unwrap_or_default().trim();
+        return create_full_invitation(request, address).await;
     }
-    let (wanted, ended) = plan_revocation(request.context(), &change)?;
-    submit_order(request.context(), wanted).await?;
+    let (revocation, ended) = plan_revocation(request.context(), &change)?;
+    submit_request(request.context(), revocation).await?;
     ok("hypernode.revoked/1", ended)
 }
 
 /// The request with which the core remembers an invitation, so that it can be revoked.
-fn remember_order(key: PublicKey, document: &InvitationDocument) -> InvitationRequest {
+fn request_to_remember(key: PublicKey, document: &InvitationDocument) -> InvitationRequest {
     let until_hour = document.voucher().map_or(0, |voucher| voucher.until_hour);
     InvitationRequest::Remember(OpenInvitation { key, until_hour })
 }
@@ -152,18 +152,19 @@ async fn create_full_invitation(request: &ApiRequest<'_>, address: &str) -> ApiR
     let secret = random::bytes()?;
     let key = one_time_key(&secret).public();
     let document = sign_with_present_address(request, &key).await?;
-    let remember = remember_order(key, &document);
+    let remember = request_to_remember(key, &document);
     let invitation = document
         .complete_with_secret(secret, address)
         .ok_or_else(|| ApiError::no_address("give its address, such as 192.168.1.11:6969"))?;
-    submit_order(context, remember).await?;
+    submit_request(context, remember).await?;
 
     let engine = context.engine.borrow();
     let port = describe_port(&engine.node_status(context.clock.now())?.ports, engine.listen());
     ok("hypernode.invite/1", NewInvitation { invitation, key, port })
 }
 
-/// The core knows no public address before a friend has joined, and an old one after a move.
+/// Signs an invitation that names our current address. The core's address is not enough: it knows
+/// no public one before a friend has joined, and an old one after the node has moved.
 async fn sign_with_present_address(
     request: &ApiRequest<'_>,
     key: &PublicKey,
@@ -221,8 +222,8 @@ fn plan_revocation(
         | InvitationChange::Line { .. }
         | InvitationChange::RevokeAll => engine.read(|db| node.open_invitations(db, now))?,
         InvitationChange::Revoke { key, until_hour } => {
-            let user = node.applicant_of(&key).map(|key| engine.network().address_of(&key));
-            if user.is_some_and(|address| node.sealed_state().registered(&address).is_some()) {
+            let applicant = node.applicant_of(&key).map(|key| engine.network().address_of(&key));
+            if applicant.is_some_and(|address| node.sealed_state().registered(&address).is_some()) {
                 let message = "who has used this invitation is a member already";
                 let action = "see `hypernode members drop --help`";
                 return Err(ApiError::unprocessable("used", message, action));
@@ -260,7 +261,7 @@ fn summarize_revocation(node: &Node, invitations: &[OpenInvitation]) -> EndedInv
     }
 }
 
-async fn submit_order(context: &ApiContext, request: InvitationRequest) -> Result<(), ApiError> {
+async fn submit_request(context: &ApiContext, request: InvitationRequest) -> Result<(), ApiError> {
     match ask_core(context, Request::Invitation(Box::new(request))).await? {
         Answer::Acknowledged(Ok(())) => Ok(()),
         Answer::Acknowledged(Err(Refusal::PoolFull)) => Err(ApiError::unprocessable(
@@ -276,7 +277,8 @@ async fn submit_order(context: &ApiContext, request: InvitationRequest) -> Resul
 /// Describes the IPv4 port if there is one, since every friend can use that, and it is the one
 /// that routers forward.
 fn describe_port(ports: &[PortStatus], listen: Endpoint) -> PortDocument {
-    let port = ports.iter().min_by_key(|port| port.endpoint.family() != Family::V4);
+    let ipv4_port = ports.iter().find(|port| port.endpoint.family() == Family::V4);
+    let port = ipv4_port.or(ports.first());
     let family = port.map_or(Family::V4, |port| port.endpoint.family());
     let endpoint = port.map(|port| port.endpoint);
     let local_ip = route::local_ip(listen, family);

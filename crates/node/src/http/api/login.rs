@@ -120,10 +120,10 @@ impl Login {
         }
         self.next_save.set(now.plus(SAVE_INTERVAL_MS));
         let Ok(record) = self.file.read() else { return };
-        let left =
+        let updated =
             LoginRecord { claim_ms_left: self.claim_ms_left(&record, now), ..record.clone() };
         // Time that cannot be saved keeps counting in memory, so a full disk ends the claim too.
-        let is_saved = left == record || self.file.write(&left).is_ok();
+        let is_saved = updated == record || self.file.write(&updated).is_ok();
         if is_saved {
             self.counted_until.set(now);
         }
@@ -181,20 +181,23 @@ impl Login {
         new: &str,
     ) -> Result<SessionDocument, ApiError> {
         check_new_password(new)?;
-        let checked = self.check_password(visitor, old).await?;
+        let old_hash = self.check_password(visitor, old).await?;
         let hash = self.hasher.hash(new, random::bytes()?).await;
-        if self.stored_hash()? != checked {
+        if self.stored_hash()? != old_hash {
             return Err(wrong_password_error());
         }
         self.replace_password(hash)
     }
 
-    /// Whether the node has a password, or has lost it. Damage must not lift what it guards.
+    /// Whether the node has a password, or has lost the file with it. A damaged file must not open up
+    /// what the password guards.
     pub fn requires_password(&self) -> Result<bool, ApiError> {
-        Ok(self.file.read().map_err(file_error)?.password_hash.is_some() || self.file.was_lost())
+        let record = self.file.read().map_err(file_error)?;
+        Ok(record.password_hash.is_some() || self.file.was_lost())
     }
 
-    /// Whether an earlier password locks this backup: ours has changed, or it was another board's.
+    /// Whether this backup is locked with another password than the current one, because ours has
+    /// changed since, or because the backup came from another board.
     pub(crate) fn has_changed_since(&self, backup: &LastBackup) -> Result<bool, ApiError> {
         let earlier = self.file.read().map_err(file_error)?.earlier_backup;
         Ok(backup.has_other_password || (earlier.is_some() && earlier == backup.made_at))
@@ -208,8 +211,9 @@ impl Login {
     ) -> Result<String, ApiError> {
         let hash = self.stored_hash()?;
         self.count_attempt(visitor)?;
-        // The password may be replaced while we compute.
-        if !self.hasher.matches(password, &hash).await || self.stored_hash()? != hash {
+        let is_correct = self.hasher.matches(password, &hash).await;
+        // The password may have been replaced while we computed.
+        if !is_correct || self.stored_hash()? != hash {
             return Err(wrong_password_error());
         }
         self.attempts.borrow_mut().refund(visitor.id);

@@ -99,9 +99,10 @@ pub(super) fn find_payee(
 
 /// The request's option `member`, with a short address expanded.
 pub fn member_option(request: &ApiRequest<'_>) -> Result<Option<String>, ApiError> {
-    match (request.query.text("member")?, request.engine().node()) {
-        (Some(who), Ok(node)) => expand_member(node, &who, Purpose::Show).map(Some),
-        (who, _) => Ok(who),
+    let Some(who) = request.query.text("member")? else { return Ok(None) };
+    match request.engine().node() {
+        Ok(node) => expand_member(node, &who, Purpose::Show).map(Some),
+        Err(_) => Ok(Some(who)),
     }
 }
 

@@ -96,7 +96,8 @@ pub(crate) fn serve_ledger(request: &ApiRequest<'_>) -> ApiResult {
     ok("hypernode.ledger/1", LedgerDocument { network_id: engine.network().id(), extract })
 }
 
-/// The core's answers for the holder, with those of the shell. `None` without a ledger.
+/// Describes the masternode to its holder: the core's status, with the shares, settings and turns.
+/// `None` on a network without a PoW ledger.
 pub(super) fn describe(
     request: &ApiRequest<'_>,
     holder: Option<HolderStatus>,
@@ -128,7 +129,8 @@ pub(super) fn describe(
     Some(document)
 }
 
-/// Where holders get the wallet tool. A node never serves it, since it gets the wallet's login.
+/// Where holders get the wallet tool. A node never serves the tool, since holders give it their
+/// wallet's login.
 fn find_release() -> Option<ReleaseAddress> {
     let publishers = Publishers::of_this_machine();
     let url = publishers.web_address()?.to_owned();
@@ -166,15 +168,16 @@ fn add_payouts(shares: &mut SharesDocument, service: &ApiState, engine: &Engine)
     shares.next_payout = service.next_payout(engine);
     shares.income = service.list_payouts(engine, None).map(|payouts| payouts.income);
 
-    let Some(last) = &mut shares.last_payout else { return };
+    let Some(last_payout) = &mut shares.last_payout else { return };
     let book = &service.announced(engine).book;
     let network = engine.network();
-    if let Some(units) = book.find_received(&last.report) {
-        last.set_received(units, network, book.unit(network));
+    if let Some(units) = book.find_received(&last_payout.report) {
+        last_payout.set_received(units, network, book.unit(network));
     }
 }
 
-/// Where the IP `is_hint`, it may be IPv6. The registry holds such an address as 0.0.0.0.
+/// Parses the IP of a registration. If the network uses it only as a hint, an IPv6 address is
+/// accepted too, and the registry holds it as 0.0.0.0.
 fn parse_ip(text: &str, is_hint: bool) -> Result<Option<Ipv4Addr>, ApiError> {
     if text.is_empty() {
         return Ok(None);

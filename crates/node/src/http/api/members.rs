@@ -79,13 +79,14 @@ pub(crate) fn outages(request: &ApiRequest<'_>) -> ApiResult {
         })?),
         None => None,
     };
-    let members =
-        state.members().filter(|member| wanted.is_none_or(|one| one.address == member.address));
+    let members = state
+        .members()
+        .filter(|member| wanted.is_none_or(|wanted| wanted.address == member.address));
     let view = OutageView::new(node, &engine.line);
     ok("hypernode.outages/1", OutagesDocument::new(&view, members, state, since, now))
 }
 
-/// Answers with the state of our line, and the recent verdicts.
+/// Answers with the state of our internet connection, and the recent verdicts on it.
 pub(crate) fn serve_line(request: &ApiRequest<'_>) -> ApiResult {
     let engine = request.engine();
     ok("hypernode.line/1", LineDocument::new(engine.node()?, &engine.line, request.now()))
@@ -116,7 +117,7 @@ pub(crate) async fn poll_outage_alerts(request: &ApiRequest<'_>) -> ApiResult {
     if can_tell && !watch_request.is_fallback && request.client.access == Access::Owner {
         request.handle.alert_service.on_poll(request.now().mono);
     }
-    // Only this program knows which alerts are wanted, so another client must not end them.
+    // Only a watcher that can send alerts knows which are wanted, so no other client may end them.
     let delegates = can_tell && request.engine().network().source == Source::Ledger;
     if delegates {
         let call = Box::new(watch_request.delegation.clone());
@@ -357,9 +358,9 @@ fn check_remaining_voters(
 
     if exceeds_two_thirds(remaining_weight, total_weight) {
         // If the network file lists the newest seal with new voters, a recovery has just been made.
-        let last =
+        let recovery =
             network.listed(node.status(now).seal.index).filter(|listed| listed.voters.is_some());
-        if let Some(Listed { checkpoint, .. }) = last {
+        if let Some(Listed { checkpoint, .. }) = recovery {
             let index = checkpoint.index;
             let id = checkpoint.id();
             return Err(ApiError::unprocessable(
@@ -381,17 +382,17 @@ fn check_remaining_voters(
     let mut running_weight = 0;
     let mut staying_weight = 0;
     let mut missing = Vec::new();
-    for heard in &staying {
-        let weight = state.member(&heard.address).map_or(0, |member| u64::from(member.weight));
+    for member in &staying {
+        let weight = state.member(&member.address).map_or(0, |entry| u64::from(entry.weight));
         staying_weight += weight;
 
         // While this node is cut off, what it knows of the others' presence may be out of date.
         let presence = node.presence();
-        let is_seen = presence.cut_off().is_none() && presence.is_there(&heard.public_key);
-        if is_seen || is_connected(node, &heard.address, now) {
+        let is_seen = presence.cut_off().is_none() && presence.is_there(&member.public_key);
+        if is_seen || is_connected(node, &member.address, now) {
             running_weight += weight;
         } else {
-            missing.push(title(state.name_of(&heard.address), &heard.address.to_string()));
+            missing.push(title(state.name_of(&member.address), &member.address.to_string()));
         }
     }
 

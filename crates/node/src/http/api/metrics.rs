@@ -229,9 +229,9 @@ impl MetricsWriter {
         self.write_flag("is_member", "Whether this node is a member.", status.masternode);
         let help = "Whether the sign state lets the node sign.";
         self.write_flag("sign_state_proven", help, status.sign_state.proven);
-        let ways = [("out", peers.dialled), ("in", peers.accepted)];
-        let help = "Connections to other nodes.";
-        self.write_family("peers", help, ways.map(|(way, count)| (label("direction", way), count)));
+        let directions = [("out", peers.dialled), ("in", peers.accepted)];
+        let counts = directions.map(|(direction, count)| (label("direction", direction), count));
+        self.write_family("peers", "Connections to other nodes.", counts);
         self.write_value("peers_members", "Members that are connected.", peers.masternodes);
         self.write_value("peers_banned", "Peers that are banned.", peers.banned);
         self.write_flag("clock_trusted", "Whether the node trusts its clock.", clock.trusted);
@@ -253,11 +253,11 @@ impl MetricsWriter {
 
         let growth = disk.and_then(|disk| disk.growth_bytes_per_day);
         self.write_optional("database_daily_growth_bytes", "Its growth in a day.", growth);
-        let left = disk.and_then(|disk| disk.full_at).map(|at| seconds(at.since(status.time)));
+        let full_in = disk.and_then(|disk| disk.full_at).map(|at| seconds(at.since(status.time)));
         self.write_optional(
             "database_full_in_seconds",
             "Time until its disk or its map is full.",
-            left,
+            full_in,
         );
 
         let help = "From this height on, no block is pruned.";
@@ -299,11 +299,11 @@ impl MetricsWriter {
             }
             (label("state", name), attendance.count_of(state).saturating_sub(unknown_count))
         });
-        let unknown = (label("state", "unknown"), unknown.len());
+        let unknown_series = (label("state", "unknown"), unknown.len());
         self.write_family(
             "members",
             "Members by their state.",
-            counts.into_iter().chain([unknown]),
+            counts.into_iter().chain([unknown_series]),
         );
 
         let known = members

@@ -53,10 +53,10 @@ impl MetricsWriter {
         let help = "Periods that are over, and not reported as paid.";
         self.write_optional("owed_periods", help, owed.and_then(|owed| owed.ended_periods));
 
-        let next = screen.map(|screen| &screen.next_payout);
-        let due = next.and_then(|next| Some(seconds(next.due_at?.0)));
-        self.write_optional("next_payout_timestamp_seconds", "When its period ends.", due);
-        let amount = next.and_then(|next| next.amount.as_ref());
+        let next_payout = screen.map(|screen| &screen.next_payout);
+        let due_at = next_payout.and_then(|payout| Some(seconds(payout.due_at?.0)));
+        self.write_optional("next_payout_timestamp_seconds", "When its period ends.", due_at);
+        let amount = next_payout.and_then(|payout| payout.amount.as_ref());
         self.write_optional("next_payout_coins", "What the next payout pays.", amount);
 
         let wallet = screen.map(|screen| &screen.wallet);
