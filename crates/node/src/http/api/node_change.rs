@@ -31,7 +31,8 @@ use crate::disk::small_file::SmallFile;
 
 /// A file in the data directory, with the members that are gone and lack our vote to drop them.
 pub const MEMBERS_TO_DROP_FILE: &str = "members-to-drop.json";
-/// How often we look whether a step has ended. An answer also gets this long to leave.
+/// How often we check whether a step has ended. A restart also waits this long, so that the answer
+/// to its request can be sent.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 /// How long a node that starts over tries to reach its watchers.
@@ -100,7 +101,9 @@ pub(super) async fn begin(request: &ApiRequest<'_>) -> ApiResult {
 
     let change = &request.service.change;
     let (state, gone) = match action {
-        NodeAction::StartOver => (take_wish(request, wish, new_key, &password).await?, Vec::new()),
+        NodeAction::StartOver => {
+            (begin_start_over(request, wish, new_key, &password).await?, Vec::new())
+        }
         NodeAction::GoOnWithout => {
             check_recovery(request, &gone).await?;
             change.files()?.cancel()?;
@@ -157,8 +160,9 @@ fn plan_fetching_chain(request: &ApiRequest<'_>) -> Result<(), ApiError> {
     files.plan_fetching_chain()
 }
 
-/// A start reads little of the database, and might not meet the damage that this process has met.
-/// A node that a restart has left behind needs the same repair.
+/// Leaves a note that asks the next start to offer a repair, if one is needed. A start reads little
+/// of the database, so it might not meet the damage that this process has met. A node that the
+/// network's restart has left behind needs a new database too.
 fn ask_for_repair(request: &ApiRequest<'_>) -> Result<(), ApiError> {
     let service = request.service;
     let engine = request.engine();
@@ -177,7 +181,7 @@ fn ask_for_repair(request: &ApiRequest<'_>) -> Result<(), ApiError> {
     Ok(())
 }
 
-async fn take_wish(
+async fn begin_start_over(
     request: &ApiRequest<'_>,
     mut setup_request: Value,
     wants_new_key: bool,
@@ -254,11 +258,11 @@ fn check_target(request: &ApiRequest<'_>, setup_request: &Value) -> Result<Value
     // If the others have gone on without us, we count ourselves a member but lack their seal.
     let held = engine.read(|db| tables::seal(db, seal.index))?;
     let status = status(request)?;
-    let is_in = held.is_some_and(|held| held.checkpoint().seal() == seal)
+    let is_working_member = held.is_some_and(|held| held.checkpoint().seal() == seal)
         && node.sealed_state().registered(&node.address()).is_some()
         && !is_blocked(&status)
         && status.standing != Some(Standing::Former);
-    if is_in || voucher.may_be_of(&node.public_key()) {
+    if is_working_member || voucher.may_be_of(&node.public_key()) {
         let message = "this invitation is for the network that this board is in already";
         let action = "paste it into the page of the board that is to join";
         return Err(ApiError::unprocessable("own_network", message, action));
@@ -298,7 +302,10 @@ pub(crate) async fn work(service: &ApiState) {
         let woken = async {
             let _ = change.wake.1.recv().await;
         };
-        let timer = pause.map_or_else(Timer::never, Timer::after);
+        let timer = match pause {
+            Some(pause) => Timer::after(pause),
+            None => Timer::never(),
+        };
         let paused = async {
             timer.await;
         };
@@ -314,7 +321,8 @@ pub(crate) async fn work(service: &ApiState) {
     service.handle.request_tick();
 }
 
-/// Takes the next step of the change, and returns the time until the one after it.
+/// Takes the next step of the change. Returns how long to pause before the following step, or
+/// `None` if the change needs no timer.
 async fn step(service: &ApiState) -> Option<Duration> {
     let change = &service.change;
     let gone = change.gone.borrow().clone();
@@ -417,8 +425,8 @@ fn disk_error(error: impl std::fmt::Display) -> ApiError {
     ApiError::storage_failed(error.to_string(), "make room on the disk")
 }
 
-/// A checkpoint takes the votes of those who are gone, and leaves them members. This votes to drop
-/// them. Returns false if that has to be tried again, since a ballot holds only a few decisions.
+/// Votes to drop the members that are gone, since a recovery's checkpoint only takes their votes
+/// away. Returns false if this has to be tried again, as when the ballot is full.
 async fn vote_to_drop_gone_members(service: &ApiState) -> bool {
     let Some(dir) = &service.handle.data_dir else { return true };
     let path = dir.join(MEMBERS_TO_DROP_FILE);

@@ -78,7 +78,8 @@ impl NodeHandle {
         self.context.clock.now()
     }
 
-    /// Has the core and the tasks see within a second what was changed outside the driver.
+    /// Asks for a tick within a second, so that the core and the tasks see a change that was made
+    /// outside the driver.
     pub(crate) fn request_tick(&self) {
         self.ticker.request(self.now().mono);
     }

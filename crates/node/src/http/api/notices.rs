@@ -22,14 +22,15 @@ use hypernode_rewards::plan::is_reader;
 use super::answer::{ApiResult, ok};
 use super::error::redact_storage_error;
 use super::request::ApiRequest;
-use super::service::notices::{read_view, to_orders};
+use super::service::notices::{read_view, to_write_requests};
 use super::{ApiError, writing};
 use crate::api_types::MemberNames;
 
 const SCHEMA: &str = "hypernode.notices/1";
-/// How long a request counts before it answers without a result. The next one goes on from there.
+/// How long a request may count polls before it answers without a result. The next request
+/// continues the count.
 const COUNTING_MS_MAX: u64 = 4_000;
-/// The same for the public list, during which the node does nothing else.
+/// How long a request for the public list may count polls. The node does nothing else meanwhile.
 const LIST_COUNTING_MS_MAX: u64 = 100;
 const STILL_COUNTING: &str = "this board is still counting";
 const CANNOT_COUNT: &str =
@@ -88,7 +89,7 @@ pub(super) async fn change(request: &ApiRequest<'_>) -> ApiResult {
 
     let is_repeat = records.is_empty();
     if !is_repeat {
-        writing::submit(request.context(), to_orders(records), false).await?;
+        writing::submit(request.context(), to_write_requests(records), false).await?;
     }
     drop(writing);
 
@@ -201,7 +202,8 @@ fn list_polls_to_count<'a>(request: &ApiRequest<'_>, all: &'a [Notice]) -> Vec<&
     polls.filter(|poll| has_room_to_count(request, poll, all)).collect()
 }
 
-/// Of the open polls, those that end first are counted. They are the last of `all`.
+/// Whether this poll is counted. Of the open polls, only the [`OPEN_POLLS_MAX`] that end first are
+/// counted, and they are the last in `all`.
 fn has_room_to_count(request: &ApiRequest<'_>, poll: &Notice, all: &[Notice]) -> bool {
     let now = request.now().wall;
     let open = all.iter().rev().filter(|notice| notice.is_open_poll(now));
@@ -280,13 +282,17 @@ fn describe_posting(
         names.name_or_start(name, &address)
     };
     let needed = view.postings().needed;
-    let standing = posting.readers.len();
+    let reader_count = posting.readers.len();
 
     PostingDocument {
         notice: NoticeText::of(&posting.notice),
         readers: posting.readers.keys().map(name).collect(),
         withdrawn_by: posting.withdrawn_by.iter().map(name).collect(),
-        needed: if posting.counts() { needed.min(standing) } else { needed.max(standing + 1) },
+        needed: if posting.counts() {
+            needed.min(reader_count)
+        } else {
+            needed.max(reader_count + 1)
+        },
         is_own: posting.readers.contains_key(&node.public_key()),
         is_open: now < posting.notice.ends_at,
         missing: posting.missing(needed),

@@ -78,7 +78,8 @@ impl ExplainedVerdict {
 }
 
 pub(crate) fn serve_health(request: &ApiRequest<'_>) -> ApiResult {
-    let verdict = visible_health(request.engine().judge(request.now()).0, request.client.access);
+    let (verdict, _) = request.engine().judge(request.now());
+    let verdict = visible_health(verdict, request.client.access);
     let status = status_code(verdict.health);
     let (_, json) = ok("hypernode.health/1", verdict)?;
     Ok((status, json))

@@ -21,8 +21,8 @@ pub(crate) fn require_unpruned_blocks(
     heights: Range<u64>,
 ) -> Result<(), ApiError> {
     let missing = engine.read(|db| {
-        let below = heights.start.max(1)..heights.end.min(Floor::of(db).height.0);
-        below.map(Height).find(|height| tables::main_hash(db, *height).is_none())
+        let below_floor = heights.start.max(1)..heights.end.min(Floor::of(db).height.0);
+        below_floor.map(Height).find(|height| tables::main_hash(db, *height).is_none())
     })?;
     match missing {
         Some(height) => Err(pruned_error(engine, &format!("block {height}"), height)),

@@ -14,8 +14,8 @@ impl HttpPortConfig {
         !self.is_home_network_only || is_in_home_network(client, own)
     }
 
-    /// Refuses a client outside the home network for whom a proxy asks, since that proxy would let
-    /// the whole world in. Its name in `http_names` says that the owner wants that.
+    /// Refuses a request that a proxy forwards for a client outside the home network, since such a
+    /// proxy would let the whole world in. An owner who wants that sets `http_names`.
     pub fn check_forwarded_client(&self, request: &Parts) -> Result<(), ApiError> {
         let client = RequestSender::new(request).forwarded_for();
         if self.names.is_empty() && client.is_some_and(|ip| !self.allows_client(ip, self.at.ip)) {

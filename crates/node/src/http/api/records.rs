@@ -38,7 +38,7 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
         None => None,
     };
     let skip = request.query.number("skip").map_or(0, saturating_usize);
-    let part = PageRequest { count: count.map(saturating_usize), skip };
+    let page_request = PageRequest { count: count.map(saturating_usize), skip };
 
     let engine = request.engine();
     let node = engine.node()?;
@@ -51,9 +51,9 @@ pub(crate) fn list(request: &ApiRequest<'_>) -> ApiResult {
         let waiting = (request.query.number("waiting") == Some(1)).then(|| search.list_waiting());
         let page = if before.is_some() || count_option == Some("last") {
             let before = before.unwrap_or(Height(u64::MAX));
-            search.search_backward(from.unwrap_or_default(), before, part)
+            search.search_backward(from.unwrap_or_default(), before, page_request)
         } else {
-            search.search_forward(from, part)
+            search.search_forward(from, page_request)
         };
         RecordsDocument { waiting, ..page }
     })?;
@@ -71,7 +71,8 @@ pub(crate) fn filter_from_query(
 ) -> Result<Filter, ApiError> {
     let topic = query.text("topic")?;
     let prefix = query.text("prefix")?;
-    if !topic.iter().chain(&prefix).all(|topic| is_topic_of_rules_2(topic)) {
+    let is_invalid = |text: &str| !is_topic_of_rules_2(text);
+    if topic.as_deref().is_some_and(is_invalid) || prefix.as_deref().is_some_and(is_invalid) {
         return Err(ApiError::bad_query("a topic has up to 32 letters, digits and . - _ / : only"));
     }
 

@@ -40,7 +40,7 @@ pub(crate) async fn choose(request: &ApiRequest<'_>) -> ApiResult {
         None => end(request)?,
     }
 
-    // The core learns the change before its next input. This request changes nothing else.
+    // The core learns of the change only before its next input, so send it one that does nothing.
     ask_core(request.context(), Request::Watch(Box::default())).await?;
     masternode::show(request)
 }

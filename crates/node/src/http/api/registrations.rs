@@ -18,7 +18,8 @@ use super::request::ApiRequest;
 use crate::disk::ledger::LedgerFile;
 use crate::engine::Engine;
 
-/// Each may take a search in the ledger's file, and the node has only one thread.
+/// The most seals in one answer. Each may take a search in the ledger's file, and the node has only
+/// one thread.
 const SEALS_PER_ANSWER_MAX: usize = 200;
 
 pub(crate) fn show(request: &ApiRequest<'_>) -> ApiResult {

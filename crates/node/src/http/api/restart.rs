@@ -121,7 +121,8 @@ fn bare_document(restart: Restart, network: &Network) -> RestartDocument {
     RestartDocument { restart, network: network.to_toml(), votes: None, undone_seals: None }
 }
 
-/// Tells a keeper who comes too early from one who comes too late.
+/// The error for a restart while seals have not stalled. It tells the keeper whether a restart has
+/// just taken effect, and when a new one would be possible.
 fn not_stalled_error(node: &Node, now: Timestamp) -> ApiError {
     let SealingState { newest, stalls_at } = SealingState::of(node);
     let mut message = format!(
@@ -129,8 +130,8 @@ fn not_stalled_error(node: &Node, now: Timestamp) -> ApiError {
         newest.index, newest.round
     );
 
-    let last = node.network().checkpoints.iter().rfind(|listed| listed.voters.is_some());
-    if let Some(restart) = last.map(|listed| listed.checkpoint)
+    let last_restart = node.network().checkpoints.iter().rfind(|listed| listed.voters.is_some());
+    if let Some(restart) = last_restart.map(|listed| listed.checkpoint)
         && restart.index + SEALS_OF_RECENT_RESTART >= newest.index
     {
         message +=
@@ -155,7 +156,7 @@ fn only_in(these: &[Voter], others: &[Voter], names: Names<'_>) -> Vec<VoterDocu
     absent.map(|voter| VoterDocument::new(voter, None, names)).collect()
 }
 
-/// A keeper may name thousands of addresses, so each is looked up in a map.
+/// The addresses of the named members. A keeper may name thousands, so they are looked up in a map.
 fn find_members<'a>(
     members: impl Iterator<Item = &'a Registered>,
     named: &[String],
@@ -177,7 +178,8 @@ fn find_members<'a>(
     Ok(found)
 }
 
-/// The voters of a drafted restart are fixed, so `--without` cannot take one out.
+/// Fails if the restart keeps a voter that `--without` names. The voters of a drafted restart are
+/// fixed, so that option cannot take one out.
 fn check_left_out(
     restart: &Restart,
     without: &[Address],
@@ -281,9 +283,9 @@ fn refusal_error(refusal: RestartRefusal, left_out: &[Address]) -> ApiError {
             "run this beside another member's node: one that signs, and has kept its database",
         ),
         RestartRefusal::UndoesSeals(seals) => undoes_seals_error("divided", seals),
-        RestartRefusal::TooMany(most) => ApiError::unprocessable(
+        RestartRefusal::TooMany(max) => ApiError::unprocessable(
             "too_many_restarts",
-            format!("the network has had {most} restarts, and its nodes take no more"),
+            format!("the network has had {max} restarts, and its nodes take no more"),
             "list a checkpoint in the network file with `hypernode network checkpoint`, and give that file to each node",
         ),
         RestartRefusal::LeavesOut { kept, all } => ApiError::unprocessable(

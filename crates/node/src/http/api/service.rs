@@ -62,7 +62,7 @@ pub struct ApiState {
     pub public_list: RefCell<Option<PublicList>>,
     pub payouts: RefCell<Payouts>,
     pub(super) notices: RefCell<NoticeCache>,
-    /// Held from the decision on an order about notices until its records are written.
+    /// Held from the decision on a request about notices until its records are written.
     pub(super) notice_writer: Mutex<()>,
     departures: RefCell<Departures>,
     pub change: NodeChange,
@@ -153,8 +153,8 @@ impl ApiState {
         }
     }
 
-    /// Reads with the help of the leavers that earlier requests have found. If a read fails, they
-    /// are forgotten, since they may rest on it.
+    /// Reads the database with the cache of members that have left, which earlier requests have
+    /// filled. If the read fails, the cache is dropped, since the read may have put errors into it.
     pub(super) fn read_with_departures<T>(
         &self,
         engine: &Engine,
@@ -175,9 +175,9 @@ impl ApiState {
     pub fn refresh_health_problems(&self) {
         let mut engine = self.handle.engine_mut();
         let now = self.handle.now();
-        let of_apps =
+        let app_problems =
             self.apps.iter().flat_map(|mounted| mounted.app.find_problems(&self.handle, &engine));
-        let mut problems = Vec::from_iter(of_apps);
+        let mut problems = Vec::from_iter(app_problems);
         problems.extend(health::find_storage_problems(
             &engine,
             self.handle.data_dir.as_deref(),

@@ -46,7 +46,7 @@ pub fn bind(path: &Path) -> Result<UnixListener, SocketError> {
         return Err(SocketError::TooLong { path: path.to_owned() });
     }
     match std::fs::symlink_metadata(path) {
-        Ok(there) if !there.file_type().is_socket() => {
+        Ok(metadata) if !metadata.file_type().is_socket() => {
             return Err(SocketError::NoSocket { path: path.to_owned() });
         }
         Ok(_) if std::os::unix::net::UnixStream::connect(path).is_ok() => {

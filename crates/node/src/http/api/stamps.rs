@@ -89,7 +89,8 @@ pub(crate) async fn verify(request: &ApiRequest<'_>) -> ApiResult {
     ok("hypernode.verified/1", verifying.await?)
 }
 
-/// The file goes to outsiders, who need not know where the members live.
+/// Answers with the network file, without its addresses. It goes to outsiders, who need not know
+/// where the members live.
 pub(crate) fn serve_network_file(request: &ApiRequest<'_>) -> ApiResult {
     let mut network = request.engine().network().clone();
     network.peers.clear();
@@ -114,7 +115,8 @@ fn renew_if_outdated(request: &ApiRequest<'_>, old: &Proof) -> Option<Proof> {
     if old.root.network != root.network || old.root.listed == root.listed {
         return None;
     }
-    chain::prove(&engine, old.header.header.height, &old.message.id(), false).ok()
+    let with_time = false;
+    chain::prove(&engine, old.header.header.height, &old.message.id(), with_time).ok()
 }
 
 fn check(proof: &Proof, digest: Hash, network: &Network) -> Result<Verified, ApiError> {

@@ -3,8 +3,9 @@
 //! A stream holds no records, only its position in the chain, and reads on when its client has
 //! received the last piece. The id of an event is that position, and is the same at every node.
 //!
-//! With `chain=1` comments also name the block of each record, and the height of the switch before
-//! any record above it. The runner of programs needs both.
+//! With `chain=1`, the stream's comments also name the block of each record, and the height at which
+//! the network switches its rules, before any record above that height. The runner of programs needs
+//! both.
 
 use std::fmt;
 use std::rc::Rc;
@@ -44,7 +45,7 @@ const BLOCKS_PER_CHUNK_MAX: usize = 16;
 /// After this time without events a comment is sent, so that proxies keep the connection open.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 
-/// The programs whose calls have other results above the switch.
+/// The topics of the programs whose calls have other results once the rules have switched.
 const UPGRADE_SENSITIVE_TOPICS: [&str; 2] = ["kv1:", "evm1:"];
 
 /// One client's stream of sealed records.
@@ -137,8 +138,8 @@ impl RecordStream {
         Ok(stream)
     }
 
-    /// Fails for a runner that does not ask for the height of the switch, once that is made. It would
-    /// run the calls by the old rules.
+    /// Fails for a runner of programs that does not ask at which height the rules switch, once that
+    /// height is set. Such a runner would run the calls by the old rules.
     fn reject_outdated_runner(&self, node: &Node) -> Result<(), ApiError> {
         let topic = self.filter.topic.as_deref().unwrap_or_default();
         let is_old_runner = self.last_sent_progress.is_some()
@@ -179,7 +180,8 @@ impl RecordStream {
                 }
                 false
             };
-            if silence.or(news).await {
+            let is_keep_alive_due = silence.or(news).await;
+            if is_keep_alive_due {
                 return Some(b":\n\n".to_vec());
             }
         }
@@ -278,9 +280,9 @@ impl RecordStream {
 /// Fails if calls of the wanted topic from a height on are pruned, since a program must not miss
 /// any.
 fn require_unpruned_calls(db: &dyn DbView, filter: &Filter, from: Height) -> Result<(), ApiError> {
-    let gone = filter.topic.as_ref().map_or(Height(0), |topic| calls_gone_below(db, topic));
-    if from < gone {
-        let message = format!("the calls of this topic below block {gone} are pruned");
+    let pruned_below = filter.topic.as_ref().map_or(Height(0), |topic| calls_gone_below(db, topic));
+    if from < pruned_below {
+        let message = format!("the calls of this topic below block {pruned_below} are pruned");
         return Err(ApiError::new(StatusCode::GONE, "pruned", message, "start from a snapshot"));
     }
     Ok(())

@@ -81,8 +81,9 @@ pub(super) async fn submit(request: &ApiRequest<'_>) -> ApiResult {
     show(request)
 }
 
-/// A list with all its signatures may be in force on nodes that are gone. If it has replaced the
-/// keys, its file is then the only way to make the others follow the new ones.
+/// The error for a refused list that has all its signatures. Such a list may be in force on nodes
+/// that are gone. If it has replaced the keys, its file is then the only way to make the other nodes
+/// follow the new keys, so the advice must not simply be to delete it.
 fn signed_list_error(refusal: ListRefusal) -> ApiError {
     let is_about_restarts = matches!(
         refusal,
@@ -150,9 +151,9 @@ fn refusal_error(refusal: ListRefusal) -> ApiError {
             "use another node. If all say this, compare what `hypernode network trust` shows on \
              them, and add --alone beside one that trusts nobody who was removed",
         ),
-        ListRefusal::TooMany(most) => (
+        ListRefusal::TooMany(max) => (
             "too_many_lists",
-            format!("the network has had {most} trust lists, and its nodes take no more"),
+            format!("the network has had {max} trust lists, and its nodes take no more"),
             "make the change in the network file, and give that file to each node",
         ),
         ListRefusal::Invalid(error) => ("bad_list", error.to_string(), "correct the list"),

@@ -101,12 +101,14 @@ pub(crate) async fn write(
     }
     check_records(context, &list, is_list)?;
 
-    let expires = match (request.query.number("expires"), key) {
-        (None | Some(0), _) => false,
-        (Some(1), Some(_)) => true,
-        (Some(1), None) => return Err(ApiError::bad_query("expires needs an Idempotency-Key")),
-        (Some(_), _) => return Err(ApiError::bad_query("expires is 0 or 1")),
+    let expires = match request.query.number("expires") {
+        None | Some(0) => false,
+        Some(1) => true,
+        Some(_) => return Err(ApiError::bad_query("expires is 0 or 1")),
     };
+    if expires && key.is_none() {
+        return Err(ApiError::bad_query("expires needs an Idempotency-Key"));
+    }
 
     if is_urgent(key) {
         context.engine.borrow_mut().tell(Input::UrgentCalls);
@@ -130,7 +132,8 @@ fn record_key(request_key: &[u8], position: u32, expires: bool) -> IdempotencyKe
     if expires { IdempotencyKey::expiring(key) } else { IdempotencyKey::from(key) }
 }
 
-/// Scripts write to a devnet as soon as it answers, which is a moment before its first round.
+/// Waits for the network's first round, if that is about to begin. Scripts write to a devnet as
+/// soon as it answers, which is a moment before that round.
 async fn wait_for_imminent_start(context: &ApiContext) {
     let wait_ms = context.engine.borrow().network().clock.origin.since(context.clock.now().wall);
     if (1..=START_WAIT_MS_MAX).contains(&wait_ms) {
@@ -227,10 +230,10 @@ fn check_records(context: &ApiContext, list: &[NewRecord], is_list: bool) -> Res
     // A list that exceeds the whole quota gets an error of its own, since retrying would never
     // help.
     let bytes: u64 = list.iter().map(|new| own_records::size(&new.topic, &new.content)).sum();
-    let most = own_records::waiting_max(state.record_share(&node.address()));
-    if is_list && most > 0 && bytes > most {
+    let bytes_max = own_records::waiting_max(state.record_share(&node.address()));
+    if is_list && bytes_max > 0 && bytes > bytes_max {
         let message = format!(
-            "the list takes {bytes} bytes in blocks, and at most {most} may wait for a seal"
+            "the list takes {bytes} bytes in blocks, and at most {bytes_max} may wait for a seal"
         );
         return Err(ApiError::unprocessable("too_many", message, "send shorter lists"));
     }
@@ -296,8 +299,8 @@ impl AcceptedRecords {
         }
     }
 
-    /// Whether all records are sealed. Follows those that got another number, and fails if one has
-    /// expired.
+    /// Whether all records are sealed. It updates the numbers of records that the core has
+    /// renumbered, and fails if a record has expired.
     fn check_sealed(&mut self, context: &ApiContext) -> Result<bool, ApiError> {
         let engine = context.engine.borrow();
         let node = engine.node()?;

@@ -50,16 +50,16 @@ impl NodeHandle {
             Mapping::Granted(outer) if outer.ip.is_ipv4() && is_public(outer.ip) => Some(outer),
             _ => None,
         });
-        let known =
+        let known_ipv4 =
             hosts.iter().filter_map(HostPort::endpoint).find(|endpoint| endpoint.ip.is_ipv4());
-        let port = known.unwrap_or(engine.listen()).port;
+        let port = known_ipv4.unwrap_or(engine.listen()).port;
         let outer = outer_ip.map(|ip| Endpoint { ip, port }).or(mapped).map(HostPort::Ip);
         if let Some(outer) = outer
             && !hosts.contains(&outer)
         {
             hosts.insert(0, outer);
-            // The other IPv4 address is private or outdated.
-            hosts.sort_by_key(|host| host.endpoint().map(|endpoint| Some(endpoint) == known));
+            // The known IPv4 address is private or outdated, so it goes last. Host names go first.
+            hosts.sort_by_key(|host| host.endpoint().map(|endpoint| Some(endpoint) == known_ipv4));
         }
 
         hosts.retain(|host| {

@@ -25,7 +25,7 @@ use crate::settings::saved::SavedSettings;
 /// The settings of a running node.
 pub struct OwnerSettings {
     file: Option<SettingsFile>,
-    /// Invariant: the file has these too, unless it could not be read at the start.
+    /// Invariant: the file has these settings too, unless it could not be read at the start.
     saved: RefCell<SavedSettings>,
     /// Whether a shortage has kept the file from being read so far.
     is_unread: Cell<bool>,
@@ -116,8 +116,9 @@ impl OwnerSettings {
         time_zone::find_or_utc(self.preferences_of(node, member).time_zone.as_deref())
     }
 
-    /// What the owner calls our own board, or that of a member that we watch. A founder's board has
-    /// the founder's name until then. Among friends, members have names already.
+    /// The name that the owner has given our own board, or the board of a member that we watch. A
+    /// founder's board has the founder's name by default. `None` on a network of friends, whose
+    /// members have names already.
     pub(crate) fn board_name_of(&self, node: &Node, member: &PublicKey) -> Option<String> {
         let network = node.network();
         if network.source != Source::Ledger {
@@ -139,7 +140,7 @@ impl OwnerSettings {
         OwnerDocument::new(node, member, preferences, self.board_name_of(node, member))
     }
 
-    /// The same for our own owner, of whom we know more.
+    /// Like [`Self::describe_owner`], for our own owner, of whom we know more.
     pub(crate) fn describe_own_owner(&self, node: &Node, now: Monotonic) -> OwnerDocument {
         let mut owner = self.describe_owner(node, &node.public_key());
 

@@ -98,7 +98,7 @@ impl ApiState {
         }
 
         let (answer, _) = smol::channel::bounded(1);
-        let request = Request::WriteAll(to_orders(records));
+        let request = Request::WriteAll(to_write_requests(records));
         let _ = self.handle.context.submissions.try_send(Submission { request, answer });
     }
 
@@ -139,8 +139,8 @@ pub(crate) fn read_view(
     Ok(ReaderView::new(history, readers, node.public_key(), now))
 }
 
-/// The same records as orders for the core.
-pub(crate) fn to_orders(records: Vec<Draft>) -> Vec<WriteRequest> {
+/// Turns drafted records into requests for the core.
+pub(crate) fn to_write_requests(records: Vec<Draft>) -> Vec<WriteRequest> {
     records
         .into_iter()
         .map(|Draft { topic, content }| WriteRequest { topic, content, number: None, key: None })

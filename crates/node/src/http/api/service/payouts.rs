@@ -84,7 +84,8 @@ impl ApiState {
             .expect_payout(&engine.network().clock, self.handle.now().wall)
     }
 
-    /// Only the maintainers can do something about it, and they run the readers.
+    /// Warns of an overdue payout, but only on a reader. Only the maintainers can do something about
+    /// it, and they run the readers.
     pub(super) fn find_overdue_payout(&self, engine: &Engine, known: &[Reason]) -> Option<Reason> {
         if !is_reader(engine.node().ok()?) {
             return None;
@@ -137,19 +138,19 @@ impl Payouts {
         }
 
         // The step works on a copy, since its results are wrong if a read fails.
-        let mut next = tracker.clone();
-        let reward = find_own_reward(service, engine, node, &mut next);
+        let mut updated = tracker.clone();
+        let reward = find_own_reward(service, engine, node, &mut updated);
         let read = service.read_with_departures(engine, |db, departures| {
-            next.step(&HolderView { db, node, network: engine.network(), reward }, departures);
+            updated.step(&HolderView { db, node, network: engine.network(), reward }, departures);
         });
 
         if read.is_ok() {
-            self.is_unsaved |= next.book != tracker.book;
+            self.is_unsaved |= updated.book != tracker.book;
             self.reward = reward;
-            if !next.lacks_records() {
-                engine.set_first_unpaid_round(next.schedule.first_unpaid_round());
+            if !updated.lacks_records() {
+                engine.set_first_unpaid_round(updated.schedule.first_unpaid_round());
             }
-            *tracker = next;
+            *tracker = updated;
         }
     }
 

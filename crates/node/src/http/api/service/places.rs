@@ -1,4 +1,4 @@
-//! The places for streams, waiting requests and long bodies, and who may take them.
+//! Limits the number of streams, waiting requests and long bodies. Each takes a place in a pool.
 //!
 //! The board's light, its alert service and root's commands use the same API as any guest on the
 //! port. So each pool has a few places that guests cannot take.
@@ -13,7 +13,8 @@ use crate::http::api::{Access, ApiError};
 
 /// Anybody gets a long-lived connection while there are fewer than this.
 const SHARED_PLACES: usize = 256;
-/// So many more are kept for programs on the socket, and as many again for the board's services.
+/// This many further places are kept for programs on the socket, and as many again for the board's
+/// services.
 const RESERVED_PLACES: usize = 4;
 /// The most long-lived connections, such as streams and writers that wait for a seal.
 pub(crate) const LONG_LIVED_CONNECTIONS_MAX: usize = SHARED_PLACES + 2 * RESERVED_PLACES;
@@ -73,10 +74,10 @@ impl ConnectionPools {
     pub(crate) fn mark_long_lived(
         &self,
         connection: &Connection,
-        claimant: ClientClass,
+        class: ClientClass,
     ) -> Result<(), ApiError> {
         let count = self.long_lived_count();
-        if connection.long_lived_permit.get().is_some() || count < claimant.connections_max() {
+        if connection.long_lived_permit.get().is_some() || count < class.connections_max() {
             connection.long_lived_permit.get_or_init(|| Rc::clone(&self.long_lived));
             return Ok(());
         }

@@ -17,7 +17,8 @@ const RECORD_OVERHEAD_BYTES: usize = 512;
 pub struct SealedAnswers(Vec<RecordDocument>);
 
 impl SealedAnswers {
-    /// Our sealed record with this number. `waiting` clients at most will ask for the next ones.
+    /// Takes our sealed record with this number. If it has to be read, up to `waiting` of the
+    /// following records are read with it, for the other clients that wait.
     pub(crate) fn take(
         &mut self,
         db: &dyn DbView,
@@ -25,11 +26,12 @@ impl SealedAnswers {
         number: u64,
         waiting: usize,
     ) -> Option<RecordDocument> {
-        self.remove(number).or_else(|| {
-            let numbers = number..=number.saturating_add(waiting as u64);
-            self.replace(RecordDocument::own_in_block(db, node, numbers));
-            self.remove(number)
-        })
+        if let Some(record) = self.remove(number) {
+            return Some(record);
+        }
+        let numbers = number..=number.saturating_add(waiting as u64);
+        self.replace(RecordDocument::own_in_block(db, node, numbers));
+        self.remove(number)
     }
 
     fn replace(&mut self, mut records: Vec<RecordDocument>) {

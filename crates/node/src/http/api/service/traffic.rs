@@ -46,6 +46,7 @@ impl RecentTraffic {
 
     /// The messages that were recorded after the one with this id. Empty if no id is given.
     pub(crate) fn events_after(&self, id: Option<u64>) -> Vec<TrafficEvent> {
-        self.0.iter().filter(|seen| id.is_some_and(|id| seen.id > id)).copied().collect()
+        let Some(id) = id else { return Vec::new() };
+        self.0.iter().filter(|event| event.id > id).copied().collect()
     }
 }
