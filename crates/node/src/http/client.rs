@@ -177,8 +177,8 @@ fn exchange(
     let request = request.method(method).uri(path).header("content-length", body.len());
     let request = request.header("connection", "close").body(body).map_err(io::Error::other)?;
 
-    let left = deadline.saturating_duration_since(Instant::now());
-    let fetched = smol::block_on(timeout(left, fetch(stream, request, ANSWER_BYTES_MAX)));
+    let time_left = deadline.saturating_duration_since(Instant::now());
+    let fetched = smol::block_on(timeout(time_left, fetch(stream, request, ANSWER_BYTES_MAX)));
     match fetched.ok_or(ClientError::Timeout)? {
         Ok((status, body)) => Ok(Answer { status: status.as_u16(), body: body.into() }),
         Err(error) if error.kind() == ErrorKind::FileTooLarge => Err(ClientError::TooLong),

@@ -210,8 +210,8 @@ impl PageFiles {
     }
 
     /// Where to send a browser that asks for a page with a slash at the end. The page cannot be
-    /// served there, because its links are relative. So is the result, since a proxy may have added
-    /// a prefix.
+    /// served there, because its links are relative. The returned location is relative too, since a
+    /// proxy may have added a prefix.
     pub(crate) fn find_redirect(&self, path: &str) -> Option<String> {
         let page = path.strip_suffix('/')?;
         let name = page.strip_prefix('/')?;

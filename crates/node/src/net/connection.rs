@@ -103,11 +103,11 @@ impl Connection {
         peer: PeerId,
         (stream, channel): (TcpStream, Channel),
         events: Sender<(PeerId, ConnectionEvent)>,
-        waiting: QueuedBytes,
+        queued_bytes: QueuedBytes,
         rate_limit: ReadRateLimit,
     ) -> Connection {
         let inbox = Inbox { peer, events, convert: ConnectionEvent::from_input };
-        Connection::start_with(executor, stream, channel, inbox, waiting, rate_limit)
+        Connection::start_with(executor, stream, channel, inbox, queued_bytes, rate_limit)
     }
 
     /// Starts the tasks of a connection, which report to an inbox.
@@ -116,24 +116,24 @@ impl Connection {
         stream: TcpStream,
         channel: Channel,
         inbox: Inbox<T>,
-        waiting: QueuedBytes,
+        queued_bytes: QueuedBytes,
         rate_limit: ReadRateLimit,
     ) -> Connection {
         let stream = Arc::<Socket>::from(stream);
         let inbox = Rc::new(inbox);
         let (sender, frames) = smol::channel::unbounded();
-        let waiting = Rc::new(waiting);
+        let queued_bytes = Rc::new(queued_bytes);
         let rate_limit = Rc::new(rate_limit);
-        let owed = ExpectedResponses::default();
+        let expected_responses = ExpectedResponses::default();
         let Channel { sealer, opener, hash: _ } = channel;
 
         let reader = {
             let stream = Arc::clone(&stream);
             let inbox = Rc::clone(&inbox);
-            let owed = owed.clone();
+            let expected_responses = expected_responses.clone();
             let rate_limit = Rc::clone(&rate_limit);
             executor.spawn(async move {
-                let decoder = FrameDecoder::new(owed);
+                let decoder = FrameDecoder::new(expected_responses);
                 let fault = read_loop(&stream, opener, decoder, &inbox, &rate_limit).await;
                 inbox.report_disconnect(fault).await;
             })
@@ -141,9 +141,9 @@ impl Connection {
 
         let writer = {
             let stream = Arc::clone(&stream);
-            let waiting = Rc::clone(&waiting);
+            let queued_bytes = Rc::clone(&queued_bytes);
             executor.spawn(async move {
-                if let Err(fault) = write_loop(&stream, sealer, frames, &waiting).await {
+                if let Err(fault) = write_loop(&stream, sealer, frames, &queued_bytes).await {
                     inbox.report_disconnect(fault).await;
                 }
             })
@@ -151,8 +151,8 @@ impl Connection {
 
         Connection {
             send_queue: sender,
-            queued_bytes: waiting,
-            expected_responses: owed,
+            queued_bytes,
+            expected_responses,
             rate_limit,
             stream,
             reader,
@@ -207,13 +207,13 @@ impl Connection {
         let Connection { send_queue, stream, reader, writer, .. } = self;
         drop(reader);
         drop(send_queue);
-        let last = async {
+        let closing = async {
             writer.await;
             // Closing with unread bytes makes a reset, which would overtake what we just sent.
             let _ = rustix::net::shutdown(&stream, Shutdown::Write);
             while receive(&stream).await.is_ok_and(|bytes| !bytes.is_empty()) {}
         };
-        timeout(CLOSE_TIMEOUT, last).await;
+        timeout(CLOSE_TIMEOUT, closing).await;
     }
 }
 
@@ -284,25 +284,25 @@ async fn write_loop(
     stream: &Socket,
     mut sealer: RecordEncryptor,
     frames: Receiver<Frame>,
-    waiting: &QueuedBytes,
+    queued_bytes: &QueuedBytes,
 ) -> Result<(), Blame> {
     // Ends when the driver's end is gone and nothing is queued.
     while let Ok(first) = frames.recv().await {
         // The frame with which the next record begins, and how many of its bytes are sent.
-        let mut next = Some((first, 0));
-        while next.is_some() {
+        let mut unfinished = Some((first, 0));
+        while unfinished.is_some() {
             // Fill one record from the queued frames. The last of them may go on in the next record.
             let mut plain = Vec::new();
             let mut finished_frames = 0;
             while plain.len() < RECORD_PLAIN_MAX
-                && let Some((frame, sent)) = &mut next
+                && let Some((frame, sent)) = &mut unfinished
             {
                 let end = frame.len().min(*sent + RECORD_PLAIN_MAX - plain.len());
                 plain.extend_from_slice(&frame[*sent..end]);
                 *sent = end;
                 if end == frame.len() {
                     finished_frames += 1;
-                    next = frames.try_recv().ok().map(|frame| (frame, 0));
+                    unfinished = frames.try_recv().ok().map(|frame| (frame, 0));
                 }
             }
 
@@ -312,7 +312,7 @@ async fn write_loop(
             // Free the plaintext now, so that a slow peer does not make us hold the data twice.
             drop(plain);
             write_all(stream, &bytes).await?;
-            waiting.pop(finished_frames);
+            queued_bytes.pop(finished_frames);
         }
     }
     Ok(())

@@ -16,15 +16,17 @@
 //! | no hello yet | signature holds: comes with the end of the handshake | `Limits::greeting`: 32 or 64 | 10 s | core |
 //! | observer; masternode | - | `Limits::observers`; `Limits::accepted` | - | core |
 //!
-//! What that gives an honest peer: say 1,000 addresses keep one idle connection each, and come back
-//! 10 s after we closed it. With T seconds between accepting a connection and evicting it, 1,000 ·
-//! T / (T + 10) are pending. At the limit of 256, T is 3.4 s. That is enough for a masternode that
-//! comes from another address than the registered one, over a slow line (0.3 s for a round trip)
-//! and on a slow board: it needs some 0.7 s. If they finish the handshake and say no hello, T is
-//! 0.7 s with a limit of 64 and 0.3 s with 32, for what takes no round trip. If they come back at
-//! once, 1,280 connections a second leave 0.2 s; a masternode that fails tries again after 0.5 s,
-//! then 1 s, up to every 30 s. Masternodes that come from their registered address do not depend on
-//! any of this.
+//! These limits leave an honest peer enough time. Suppose that 1,000 addresses keep one idle
+//! connection each, and come back 10 s after we have closed it. If T seconds pass between accepting
+//! a connection and evicting it, 1,000 · T / (T + 10) connections are pending. At the limit of 256,
+//! T is 3.4 s. A masternode needs about 0.7 s, even on a slow board and a slow line (0.3 s for a
+//! round trip).
+//!
+//! If the idle connections finish the handshake and send no hello, T is 0.7 s with a limit of 64
+//! and 0.3 s with 32. That is enough, since the hello needs no round trip. If they come back at
+//! once, 1,280 connections a second leave only 0.2 s. A masternode that fails then tries again
+//! after 0.5 s, then after 1 s, and in the end every 30 s. Masternodes that come from their
+//! registered address do not depend on any of this.
 //!
 //! Dialled connections are counted apart, so that nobody outside can use up what we need to reach
 //! others.

@@ -91,12 +91,19 @@ impl Discoverer {
         if !listen.ip.is_loopback() {
             for family in listen.listening_families() {
                 let uplinks = sender.clone();
-                let kept = Rc::clone(&permanent_port_mapping);
+                let permanent = Rc::clone(&permanent_port_mapping);
                 tasks.push(supervisor.spawn(executor, Job::Uplink, async move || {
                     let mapper = options.port_mapping.then(|| PortMapper::new(&key, listen.port));
                     let mapper = mapper.map(PortMapper::with_upnp);
-                    watch_address_and_mapping(listen, family, pace, mapper, &kept, uplinks.clone())
-                        .await;
+                    watch_address_and_mapping(
+                        listen,
+                        family,
+                        pace,
+                        mapper,
+                        &permanent,
+                        uplinks.clone(),
+                    )
+                    .await;
                     "nobody takes its results".to_owned()
                 }));
 
@@ -105,8 +112,8 @@ impl Discoverer {
                         if family == Family::V4 { Job::NeighboursV4 } else { Job::NeighboursV6 };
                     let neighbours = sender.clone();
                     tasks.push(supervisor.spawn(executor, job, async move || {
-                        let heard = neighbours::listen(listen, family, network_id, &neighbours);
-                        neighbours::announce(listen, family, network_id).or(heard).await
+                        let listening = neighbours::listen(listen, family, network_id, &neighbours);
+                        neighbours::announce(listen, family, network_id).or(listening).await
                     }));
                 }
             }
@@ -181,7 +188,7 @@ async fn watch_address_and_mapping(
 
         // Without a router the old lease stays overdue, and must not wake us again and again.
         let has_router = uplink.is_some_and(|uplink| uplink.mapping != Mapping::NotAsked);
-        let due = match &mapper {
+        let renew_at = match &mapper {
             Some(mapper) if has_router => mapper.next_renewal(),
             _ => None,
         };
@@ -189,9 +196,14 @@ async fn watch_address_and_mapping(
         // Wait for the next report. It comes early if the router must be asked again, or if our
         // address has changed. A timer returns the instant that it was set to.
         for _ in 0..CHECKS_PER_REPORT {
-            let renewal = async { due.map_or_else(Timer::never, Timer::at).await };
-            let woken = Timer::after(Duration::from_millis(pace.address_ms)).or(renewal).await;
-            if Some(woken) == due || route::local_ip(listen, family) != local {
+            let renewal = async {
+                match renew_at {
+                    Some(at) => Timer::at(at).await,
+                    None => Timer::never().await,
+                }
+            };
+            let woken_at = Timer::after(Duration::from_millis(pace.address_ms)).or(renewal).await;
+            if Some(woken_at) == renew_at || route::local_ip(listen, family) != local {
                 break;
             }
         }

@@ -2,10 +2,10 @@
 //! the clear, then Noise XX with both preambles as prologue, then records
 //! `u16 length ‖ ciphertext`.
 //!
-//! No sockets and no time here. Who a peer is, is not settled here either: static keys are fresh in
-//! each process, and the identity is signed over the hash of the handshake. A [`RecordEncryptor`] and an
-//! [`RecordDecryptor`] of one channel count their own records, so that reading and writing need not take
-//! turns.
+//! This file uses no sockets and no clock. It does not establish who a peer is either: static keys
+//! are fresh in each process, and a peer later proves its identity by signing the hash of the
+//! handshake. The [`RecordEncryptor`] and the [`RecordDecryptor`] of a channel each count their own
+//! records, so that reading and writing need not take turns.
 
 use std::cmp::Ordering;
 use std::rc::Rc;
@@ -73,8 +73,8 @@ pub enum NoiseError {
 #[derive(Clone)]
 pub struct StaticKey(Rc<Vec<u8>>);
 
-/// A handshake under way. Take `output` after each `input`, also after one that failed: the other
-/// side learns why.
+/// A handshake under way. Send `output` to the peer after each `input`, also after one that has
+/// failed, so that the peer learns why.
 pub struct Handshake {
     role: Role,
     ours: Preamble,

@@ -13,7 +13,8 @@
 //!    no more than one.
 //! 2. Those that have to wait are read together, ten times a second. A node that wakes up once for
 //!    ten messages does a fraction of the work that it has when each wakes it.
-//! 3. A masternode earns more than it needs, for itself. It is read at once, unless it floods.
+//! 3. Each masternode has a budget of its own, which is more than it needs. It is read at once,
+//!    unless it floods.
 //! 4. An inbound peer that has not identified itself gets just enough to do so, and no share of the
 //!    strangers' budget. Such connections are free to open, and a hundred of them would leave
 //!    little for a newcomer that fetches the chain.
@@ -101,7 +102,7 @@ impl Strangers {
 impl ReadRateLimit {
     /// Creates the limit for a new connection. An outbound one gets a masternode's rate.
     pub fn new(strangers: &Rc<Strangers>, is_dialled: bool) -> ReadRateLimit {
-        let (class, start) = if is_dialled {
+        let (class, initial_units) = if is_dialled {
             (PeerClass::Masternode, MEMBER_RATE.burst)
         } else {
             (PeerClass::Unknown, UNIDENTIFIED_PEER_RATE.burst)
@@ -109,7 +110,7 @@ impl ReadRateLimit {
         ReadRateLimit {
             strangers: Rc::clone(strangers),
             class: Cell::new(class),
-            bucket: Cell::new(TokenBucket::new(now(), start)),
+            bucket: Cell::new(TokenBucket::new(now(), initial_units)),
             became_member_signal: WakeSignal::default(),
         }
     }
@@ -145,8 +146,8 @@ impl ReadRateLimit {
 
     fn charge(&self, now: Instant, records: u64, messages: u32) -> Option<Instant> {
         // Masternodes pay less per read, since each quick seal brings a dozen separate messages.
-        let read = if self.class.get() == PeerClass::Masternode { 1 } else { READ_COST_UNITS };
-        let units = u32::try_from(records).unwrap_or(u32::MAX / 2) + messages + read;
+        let read_cost = if self.class.get() == PeerClass::Masternode { 1 } else { READ_COST_UNITS };
+        let units = u32::try_from(records).unwrap_or(u32::MAX / 2) + messages + read_cost;
         let rate = match self.class.get() {
             PeerClass::Unknown => UNIDENTIFIED_PEER_RATE,
             PeerClass::Stranger => self.strangers.rate_per_stranger(),

@@ -74,7 +74,7 @@ impl QueuedBytes {
         self.frames.borrow_mut().push_back(Rc::clone(frame));
     }
 
-    /// Subtracts up to so many of the oldest frames, which were sent or discarded.
+    /// Subtracts up to `count` of the oldest frames, which were sent or discarded.
     pub(super) fn pop(&self, count: usize) {
         let total = &self.total_of_all_connections;
         let mut frames = self.frames.borrow_mut();

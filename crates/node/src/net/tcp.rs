@@ -162,8 +162,8 @@ impl Tcp {
     /// dialled get the high rate.
     pub fn set_masternode(&self, peer: PeerId, is_masternode: bool) {
         if let Some((connection, slot)) = self.connections.get(&peer) {
-            let is_chosen = is_masternode || slot.is_some();
-            let class = if is_chosen { PeerClass::Masternode } else { PeerClass::Stranger };
+            let has_high_rate = is_masternode || slot.is_some();
+            let class = if has_high_rate { PeerClass::Masternode } else { PeerClass::Stranger };
             connection.rate_limit().set_class(class);
         }
     }
@@ -405,10 +405,16 @@ impl Tcp {
         self.last_peer_id += 1;
         let peer = PeerId(self.last_peer_id);
         let inbox = Inbox { peer, events: self.events_sender.clone(), convert: Some };
-        let waiting = QueuedBytes::new(&self.total_queued_bytes);
+        let queued_bytes = QueuedBytes::new(&self.total_queued_bytes);
         let rate_limit = ReadRateLimit::new(&self.shared_stranger_limit, slot.is_some());
-        let connection =
-            Connection::start_with(&self.executor, stream, *channel, inbox, waiting, rate_limit);
+        let connection = Connection::start_with(
+            &self.executor,
+            stream,
+            *channel,
+            inbox,
+            queued_bytes,
+            rate_limit,
+        );
         self.connections.insert(peer, (connection, slot));
         peer
     }

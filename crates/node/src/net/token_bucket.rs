@@ -39,13 +39,13 @@ impl TokenBucket {
     /// Charges `units` for work already done. Returns how long it takes until the bucket is out of
     /// debt.
     pub fn spend(&mut self, now: Instant, units: u32, rate: Rate) -> Duration {
-        let passed = u32::try_from(now.saturating_duration_since(self.last_refill).as_millis());
-        let passed = passed.unwrap_or(u32::MAX);
+        let passed_ms = u32::try_from(now.saturating_duration_since(self.last_refill).as_millis());
+        let passed_ms = passed_ms.unwrap_or(u32::MAX);
         // Advance by whole milliseconds, so that the remainder counts in the next call.
-        self.last_refill += Duration::from_millis(passed.into());
+        self.last_refill += Duration::from_millis(passed_ms.into());
         let per_second = i64::from(rate.units_per_second.max(1));
         let earned =
-            self.balance_milliunits.saturating_add(i64::from(passed).saturating_mul(per_second));
+            self.balance_milliunits.saturating_add(i64::from(passed_ms).saturating_mul(per_second));
         self.balance_milliunits =
             earned.min(1_000 * i64::from(rate.burst)) - 1_000 * i64::from(units);
         let debt = self.balance_milliunits.min(0).unsigned_abs();

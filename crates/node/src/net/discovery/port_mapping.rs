@@ -4,8 +4,8 @@
 //! For IPv4 the router forwards a port of its outer address. For IPv6, which only PCP knows, it
 //! opens its firewall. A mapping ends by itself unless it is requested again, so a node that was
 //! switched off leaves nothing open. The exception is a router whose UPnP takes only permanent
-//! mappings: those are released when the node stops. Whether a mapping works, other members find
-//! out.
+//! mappings: those are released when the node stops. Only other members can find out whether a
+//! mapping works.
 
 use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr, UdpSocket};
@@ -31,10 +31,10 @@ pub const ROUTER_PORT: u16 = 5351;
 /// The lifetime that we request for a mapping, in seconds: the least that RFC 6887 recommends.
 const REQUESTED_LIFETIME_SECONDS: u32 = 120;
 const NO_ANSWER: (Mapping, u32) = (Mapping::NoAnswer, 0);
-/// A request is sent up to three times. We wait so many milliseconds for each answer.
+/// A request is sent up to three times. These are the waits for the answers, in milliseconds.
 const RETRY_TIMEOUTS_MS: [u64; 3] = [250, 500, 1_000];
-/// The first byte of a packet is its version, the second its operation. An answer has the highest
-/// bit of that set.
+/// The first byte of a packet is its version, and the second its operation. In an answer, the
+/// operation's highest bit is set.
 const PCP_VERSION: u8 = 2;
 const PCP_MAP_OPCODE: u8 = 1;
 const PMP_VERSION: u8 = 0;
@@ -84,7 +84,7 @@ impl PortMapper {
             self.upnp.as_ref().is_some_and(|upnp| upnp.has_mapping_for(local, router.ip()));
         let mut answer = NO_ANSWER;
         for is_upnp in [prefers_upnp, !prefers_upnp] {
-            let next = if !is_upnp {
+            let (mapping, seconds) = if !is_upnp {
                 self.request_mapping(local, router, outer_port).await.unwrap_or(NO_ANSWER)
             } else if local.is_ipv4()
                 && let Some(upnp) = &mut self.upnp
@@ -93,8 +93,8 @@ impl PortMapper {
             } else {
                 NO_ANSWER
             };
-            if next.0 != Mapping::NoAnswer {
-                answer = next;
+            if mapping != Mapping::NoAnswer {
+                answer = (mapping, seconds);
             }
             if matches!(answer, (Mapping::Granted(_), _)) {
                 break;
@@ -201,8 +201,8 @@ impl PortMapper {
         fields.concat()
     }
 
-    /// Reads the answer to a PCP request (sections 7.2 and 11.1). Nothing if it is not one to ours,
-    /// and `NoAnswer` if the router speaks another version.
+    /// Reads the answer to a PCP request (sections 7.2 and 11.1). Returns `None` if it does not
+    /// answer our request, and `NoAnswer` if the router speaks another version.
     pub fn pcp_answer(&self, bytes: &[u8], family: Family) -> Option<Mapping> {
         let [version, operation, _, result] = bytes_at(bytes, 0)?;
         if result == UNSUPPORTED_VERSION {
@@ -225,8 +225,8 @@ impl PortMapper {
         Some(mapping_from_grant(outer, lifetime))
     }
 
-    /// Reads the answer to a NAT-PMP request for a port (RFC 6886, section 3.3). Nothing if it is
-    /// not one to ours.
+    /// Reads the answer to a NAT-PMP request for a port (RFC 6886, section 3.3). Returns `None` if it
+    /// does not answer our request.
     pub fn pmp_answer(&self, bytes: &[u8], outer_ip: IpAddr) -> Option<Mapping> {
         if !pmp_has_succeeded(bytes, PMP_MAP_TCP_OPCODE)? {
             return Some(Mapping::Refused);

@@ -1,8 +1,9 @@
 //! Passes bytes between two members that cannot reach each other (`docs/protocol.md` §18).
 //!
 //! The core decides for whom we do that, and gives both members a ticket. Each dials our port and
-//! sends the ticket in place of a preamble. When both are there, each gets one byte, and from then
-//! on what the other sends. They do their own handshake, so we see only ciphertext.
+//! sends the ticket in place of a preamble. When both have arrived, we send each one byte as a
+//! signal, and then forward what the other sends. They do their own handshake, so we see only
+//! ciphertext.
 //!
 //! Why the relayed bytes get TCP connections of their own: inside the members' connections with the
 //! relay, a large answer for one pair would delay the votes of all, and would need a second kind of

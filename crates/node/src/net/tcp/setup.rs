@@ -108,8 +108,8 @@ pub(crate) async fn run_inbound_handshake(
     // The handshake counts as pending until its result is queued for the driver.
     let connected = async {
         let handshake = context.handshake(Role::Acceptor);
-        let shaken = run_handshake(handshake, stream.clone(), Some(&pending), HANDSHAKE_TIMEOUT);
-        let event = match shaken.await? {
+        let outcome = run_handshake(handshake, stream.clone(), Some(&pending), HANDSHAKE_TIMEOUT);
+        let event = match outcome.await? {
             HandshakeOutcome::Link(link, _) => SetupEvent::Connected { endpoint, link, slot: None },
             HandshakeOutcome::Ticket(ticket) => {
                 SetupEvent::Ticket { from: endpoint, ticket, stream }
@@ -143,7 +143,8 @@ pub(crate) async fn dial(
         Ok(stream) => stream,
         Err(why) => {
             context.refused.count(why.code(), &why, endpoint, true);
-            return context.report(SetupEvent::Failed { endpoint, why }).await;
+            context.report(SetupEvent::Failed { endpoint, why }).await;
+            return;
         }
     };
 
@@ -189,13 +190,16 @@ pub(crate) async fn dial_relay(
 ) {
     let mut stream = match socket::connect(from.ip, relay).await {
         Ok(stream) => stream,
-        Err(why) => return context.refused.count(why.code(), &why, relay, true),
+        Err(why) => {
+            context.refused.count(why.code(), &why, relay, true);
+            return;
+        }
     };
-    let shaken = async {
+    let handshaking = async {
         relay::present_ticket(&mut stream, ticket).await.map_err(SetupError::Io)?;
         run_outbound_handshake(context.handshake(role), stream, HANDSHAKE_TIMEOUT).await
     };
-    match with_timeout(Duration::from_millis(RELAY_TICKET_LIFETIME_MS), shaken).await {
+    match with_timeout(Duration::from_millis(RELAY_TICKET_LIFETIME_MS), handshaking).await {
         Ok((link, _)) => context.report(SetupEvent::Relayed { ticket, link, slot }).await,
         Err(error) => context.refused.count(error.code(), &error, relay, true),
     }

@@ -24,15 +24,15 @@ const PUNCH_DELAY: Duration = Duration::from_secs(1);
 /// The length of the kernel's accept queue, large enough that a burst does not fill it.
 pub(crate) const BACKLOG: i32 = 1024;
 
-/// Listens at an endpoint. `[::]` takes IPv4 as well, whatever the system's default is, and only
-/// that on a system without IPv6.
+/// Listens at an endpoint. `[::]` accepts IPv4 as well, whatever the system's default is. On a
+/// system without IPv6 it accepts only IPv4.
 pub fn bind(at: Endpoint) -> io::Result<TcpListener> {
-    let has_both = at.ip == Family::V6.unspecified();
+    let is_dual_stack = at.ip == Family::V6.unspecified();
     let socket = match socket(at.family()) {
-        Err(_) if has_both => return bind(Endpoint { ip: Family::V4.unspecified(), ..at }),
+        Err(_) if is_dual_stack => return bind(Endpoint { ip: Family::V4.unspecified(), ..at }),
         made => made?,
     };
-    if has_both {
+    if is_dual_stack {
         sockopt::set_ipv6_v6only(&socket, false)?;
     }
     sockopt::set_socket_reuseaddr(&socket, true)?;

@@ -17,7 +17,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(30);
 const REFUSAL_RETRY_DELAY_MAX: Duration = Duration::from_secs(30 * 60);
 const LIFETIME_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 const CHECK_INTERVAL: Duration = Duration::from_secs(15);
-/// Checks go on for so long after a mapping has ended, which covers a router that boots slowly.
+/// How long checks go on after a mapping has ended. This covers a router that boots slowly.
 const CHECKS_AFTER_EXPIRY: Duration = Duration::from_secs(10 * 60);
 
 /// The router's latest answer about a port mapping, and when to renew it.

@@ -27,12 +27,12 @@ use service::{UpnpError, WanService};
 
 /// The timeout of one mapping attempt, from the search to the last action.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
-/// A node that stops waits so long for the router to delete a permanent mapping.
+/// How long a node that stops waits for the router to delete a permanent mapping.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long we wait after a refusal, since UPnP gives refusals no lifetime. An owner who has just
-/// given this board the permission waits so long for the port.
+/// given this board the permission waits this long for the port.
 const REFUSAL_RETRY_SECONDS: u32 = 60;
-/// If our own port is taken at the router, we try so many others, from this range.
+/// If our own port is taken at the router, we try this many others, from the range below.
 const FALLBACK_PORT_COUNT: usize = 3;
 const FALLBACK_PORT_RANGE: std::ops::Range<u16> = 20_000..30_000;
 
@@ -171,7 +171,7 @@ impl Upnp {
     /// Routers list a service for each of their links. One with a private address is often the
     /// provider's link for television or telephony, so it is used only if none has a public one.
     async fn map_at_best_link(&self, services: &[WanService]) -> Result<UpnpMapping, UpnpError> {
-        let mut fault = UpnpError::NoAnswer;
+        let mut best_error = UpnpError::NoAnswer;
         let mut has_public_link = false;
         for wants_public in [true, false] {
             for service in services {
@@ -185,14 +185,14 @@ impl Upnp {
                 };
                 match result {
                     Ok(mapping) => return Ok(mapping),
-                    Err(error) => fault = fault.max(error),
+                    Err(error) => best_error = best_error.max(error),
                 }
             }
             if has_public_link {
                 break;
             }
         }
-        Err(fault)
+        Err(best_error)
     }
 
     /// Maps the first free port of the outer address `ip`: the previous one, our own, or a spare.
@@ -201,9 +201,10 @@ impl Upnp {
         service: &WanService,
         ip: IpAddr,
     ) -> Result<UpnpMapping, UpnpError> {
-        let before = self.granted_mapping.as_ref().map(|held| held.external_endpoint.port);
+        let previous = self.granted_mapping.as_ref().map(|held| held.external_endpoint.port);
         let others = [self.port].into_iter().chain(self.fallback_ports);
-        for port in before.into_iter().chain(others.filter(|port| Some(*port) != before)) {
+        let others = others.filter(|port| Some(*port) != previous);
+        for port in previous.into_iter().chain(others) {
             match self.map_port(service, port).await {
                 Ok(needs_release) => {
                     let external_endpoint = Endpoint { ip, port };
@@ -231,16 +232,21 @@ impl Upnp {
         let leads_here = entry.leads_to == Some(Endpoint { ip: service.local, port: self.port });
         let is_our_permanent =
             self.permanent_mapping().is_some_and(|held| held.external_endpoint.port == outer_port);
-        match (leads_here, is_ours) {
-            (false, false) => return Err(CONFLICT),
+        if leads_here {
             // To add it again could make the router write its flash memory every minute.
-            (true, _) if is_our_permanent => return Ok(true),
-            (true, false) if entry.lease == Some(PERMANENT_LEASE) => return Ok(false),
-            (true, _) => match self.add_mapping(service, outer_port).await {
+            if is_our_permanent {
+                return Ok(true);
+            }
+            // A permanent mapping that the owner has made is not ours to release.
+            if !is_ours && entry.lease == Some(PERMANENT_LEASE) {
+                return Ok(false);
+            }
+            match self.add_mapping(service, outer_port).await {
                 Err(CONFLICT | ACTION_FAILED) => {}
                 added => return added,
-            },
-            (false, true) => {}
+            }
+        } else if !is_ours {
+            return Err(CONFLICT);
         }
 
         // Either the router does not renew mappings, or ours leads to an address that this machine

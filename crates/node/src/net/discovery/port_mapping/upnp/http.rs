@@ -113,11 +113,11 @@ pub(crate) async fn with_timeout<T>(
     time: Duration,
     work: impl Future<Output = Option<T>>,
 ) -> Option<T> {
-    let late = async {
+    let expired = async {
         Timer::after(time).await;
         None
     };
-    late.or(work).await
+    expired.or(work).await
 }
 
 /// Connects from the address `local`. Routers forward a port only to the address that asks for it,

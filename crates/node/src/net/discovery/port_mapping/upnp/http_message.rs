@@ -32,8 +32,9 @@ pub(super) async fn read_response(
             return None;
         }
 
-        let response = parse_response(&bytes, length == 0);
-        if response.is_some() || length == 0 {
+        let is_closed = length == 0;
+        let response = parse_response(&bytes, is_closed);
+        if response.is_some() || is_closed {
             return response;
         }
     }

@@ -16,7 +16,7 @@ const SSDP_MULTICAST_GROUP: Ipv4Addr = Ipv4Addr::new(239, 255, 255, 250);
 const GATEWAY_DEVICE_TYPE: &str = "urn:schemas-upnp-org:device:InternetGatewayDevice:";
 /// A device may wait for a second before it answers.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// So many datagrams are read in one search, so that a flood cannot keep us here.
+/// The most datagrams that are read in one search, so that a flood cannot keep us here.
 const DATAGRAMS_PER_SEARCH_MAX: usize = 64;
 const DATAGRAM_BYTES_MAX: usize = 2_048;
 

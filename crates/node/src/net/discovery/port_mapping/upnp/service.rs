@@ -19,7 +19,7 @@ const WAN_SERVICE_TYPES: [&str; 6] = [
     "urn:dslforum-org:service:WANIPConnection:1",
     "urn:dslforum-org:service:WANPPPConnection:1",
 ];
-/// So many services of one description are tried.
+/// The most services of one description that are tried.
 const SERVICES_TRIED_MAX: usize = 8;
 
 /// Why a UPnP action failed. Later variants are more informative, so the greatest is reported.
