@@ -16,7 +16,7 @@
 //! | no hello yet | signature holds: comes with the end of the handshake | `Limits::greeting`: 32 or 64 | 10 s | core |
 //! | observer; masternode | - | `Limits::observers`; `Limits::accepted` | - | core |
 //!
-//! These limits leave an honest peer enough time. Suppose that 1,000 addresses keep one idle
+//! How much time do these limits leave an honest peer? Suppose that 1,000 addresses keep one idle
 //! connection each, and come back 10 s after we have closed it. If T seconds pass between accepting
 //! a connection and evicting it, 1,000 · T / (T + 10) connections are pending. At the limit of 256,
 //! T is 3.4 s. A masternode needs about 0.7 s, even on a slow board and a slow line (0.3 s for a

@@ -2,8 +2,8 @@
 //!
 //! A handshake takes a node half a millisecond on a fast machine and ten on a small board. Asking
 //! for one costs next to nothing, since a peer may send random bytes and hang up. A thousand
-//! connections a second, which any machine can open, would keep a node from its blocks and votes. So
-//! inbound handshakes are computed at a bounded rate. They begin only when the peer has sent its
+//! connections a second, which any machine can open, would keep a node from its blocks and votes.
+//! So inbound handshakes are computed at a bounded rate. They begin only when the peer has sent its
 //! part, so that idle connections take nobody's turn.
 //!
 //! When several are waiting, opening more connections must not gain an advantage. The order is:

@@ -88,11 +88,12 @@ pub trait App: Any {
 
 /// Reads and restores the monitors in a backup file, which are opaque to the node.
 pub trait MonitorKeeper {
-    /// Takes the monitors of a backup file. The node calls this before any task runs, so that a first
-    /// probe has its secrets.
+    /// Takes the monitors of a backup file. The node calls this before any task runs, so that a
+    /// first probe has its secrets.
     fn carry(&self, handle: &NodeHandle, monitors: &[CarriedMonitor]);
 
-    /// Writes the backup's monitors that our key does not have yet. Returns whether that is complete.
+    /// Writes the backup's monitors that our key does not have yet. Returns whether that is
+    /// complete.
     fn adopt<'a>(&'a self, handle: &'a NodeHandle) -> BoxFuture<'a, Result<bool, ApiError>>;
 
     /// This member's monitors, with those that are still to be added.

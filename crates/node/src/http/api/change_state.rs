@@ -21,8 +21,8 @@ pub type BackupOpener = fn(&Value) -> Result<(Value, Value), ApiError>;
 pub trait ChangeFiles {
     /// The invitation in a pasted text, or else the summary of the public network that it names.
     fn preview(&self, text: &str) -> Result<(Option<Invitation>, Value), ApiError>;
-    /// The function that opens a backup file. It is not a method, since it takes seconds and so runs
-    /// on another thread.
+    /// The function that opens a backup file. It is not a method, since it takes seconds and so
+    /// runs on another thread.
     fn backup_opener(&self) -> BackupOpener;
     /// Validates and stores what a new node is to join or found. It replaces an earlier setup
     /// request.

@@ -189,8 +189,8 @@ impl Login {
         self.replace_password(hash)
     }
 
-    /// Whether the node has a password, or has lost the file with it. A damaged file must not open up
-    /// what the password guards.
+    /// Whether the node has a password, or has lost the file with it. A damaged file must not open
+    /// up what the password guards.
     pub fn requires_password(&self) -> Result<bool, ApiError> {
         let record = self.file.read().map_err(file_error)?;
         Ok(record.password_hash.is_some() || self.file.was_lost())

@@ -3,9 +3,9 @@
 //! A stream holds no records, only its position in the chain, and reads on when its client has
 //! received the last piece. The id of an event is that position, and is the same at every node.
 //!
-//! With `chain=1`, the stream's comments also name the block of each record, and the height at which
-//! the network switches its rules, before any record above that height. The runner of programs needs
-//! both.
+//! With `chain=1`, the stream's comments also name the block of each record, and the height at
+//! which the network switches its rules, before any record above that height. The runner of
+//! programs needs both.
 
 use std::fmt;
 use std::rc::Rc;

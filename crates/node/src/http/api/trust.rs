@@ -82,8 +82,8 @@ pub(super) async fn submit(request: &ApiRequest<'_>) -> ApiResult {
 }
 
 /// The error for a refused list that has all its signatures. Such a list may be in force on nodes
-/// that are gone. If it has replaced the keys, its file is then the only way to make the other nodes
-/// follow the new keys, so the advice must not simply be to delete it.
+/// that are gone. If it has replaced the keys, its file is then the only way to make the other
+/// nodes follow the new keys, so the advice must not simply be to delete it.
 fn signed_list_error(refusal: ListRefusal) -> ApiError {
     let is_about_restarts = matches!(
         refusal,

@@ -1,8 +1,8 @@
 //! Lets nodes in one local network find each other, by a small broadcast.
 //!
 //! Two members behind one router know each other only by the router's outer address, and most
-//! routers do not lead from there back inside. So each node announces its port to the local network.
-//! An announcement proves nothing: the core only dials there, and sees who answers.
+//! routers do not lead from there back inside. So each node announces its port to the local
+//! network. An announcement proves nothing: the core only dials there, and sees who answers.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};

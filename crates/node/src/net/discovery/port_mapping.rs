@@ -225,8 +225,8 @@ impl PortMapper {
         Some(mapping_from_grant(outer, lifetime))
     }
 
-    /// Reads the answer to a NAT-PMP request for a port (RFC 6886, section 3.3). Returns `None` if it
-    /// does not answer our request.
+    /// Reads the answer to a NAT-PMP request for a port (RFC 6886, section 3.3). Returns `None` if
+    /// it does not answer our request.
     pub fn pmp_answer(&self, bytes: &[u8], outer_ip: IpAddr) -> Option<Mapping> {
         if !pmp_has_succeeded(bytes, PMP_MAP_TCP_OPCODE)? {
             return Some(Mapping::Refused);

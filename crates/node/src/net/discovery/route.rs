@@ -7,8 +7,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6, UdpSocket};
 use hypernode_core::types::endpoint::{Endpoint, Family};
 
 /// The address of a node that listens at `listen`. If it listens on all addresses, this is the one
-/// from which this machine sends to the internet, or `None` while there is no route. Behind a router
-/// it is an address in the home network.
+/// from which this machine sends to the internet, or `None` while there is no route. Behind a
+/// router it is an address in the home network.
 pub fn local_ip(listen: Endpoint, family: Family) -> Option<IpAddr> {
     if !listen.ip.is_unspecified() {
         return Some(listen.ip);

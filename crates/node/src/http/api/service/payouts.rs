@@ -84,8 +84,8 @@ impl ApiState {
             .expect_payout(&engine.network().clock, self.handle.now().wall)
     }
 
-    /// Warns of an overdue payout, but only on a reader. Only the maintainers can do something about
-    /// it, and they run the readers.
+    /// Warns of an overdue payout, but only on a reader. Only the maintainers can do something
+    /// about it, and they run the readers.
     pub(super) fn find_overdue_payout(&self, engine: &Engine, known: &[Reason]) -> Option<Reason> {
         if !is_reader(engine.node().ok()?) {
             return None;
