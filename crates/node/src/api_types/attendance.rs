@@ -1,7 +1,7 @@
-//! What a small answer must know about all members, so that it need not describe each of them.
+//! Counts of all members, cached so that a small answer of the API need not describe each member.
 //!
-//! It is kept until a seal comes, or until this node learns something about a member that the seal
-//! does not say. So such an answer costs the same in a network of any size.
+//! A count is reused until a new seal arrives, or until this node learns something about a member
+//! that the seal does not say. So a small answer costs the same in a network of any size.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,10 +17,10 @@ use hypernode_core::types::point::SealRef;
 
 use super::member_state::{MemberState, can_spare_any, find_state};
 
-/// With up to so many members, a count is cheaper than finding out whether the last one still holds.
+/// With up to this many members, counting again is cheaper than checking the cached count.
 const COUNTED_ANEW_MAX: usize = 64;
 
-/// The last count.
+/// The newest count, with the sightings from which it was made.
 #[derive(Default)]
 pub(crate) struct AttendanceCache(Memo<Sightings, Attendance>);
 
@@ -44,8 +44,8 @@ pub(crate) struct Attendance {
     counts: [usize; 4],
     /// Whether the others could seal without this node, and still spare any one of them.
     pub is_own_node_spare: bool,
-    /// What the removal of a member would mean, by its address, once somebody has asked. That is this
-    /// node, and those about whom a decision is open.
+    /// The warning about removing a member, by its address, computed on first use. Warnings are
+    /// asked for this node, and for members about whom a decision is open.
     pub(super) removal_warnings: RefCell<BTreeMap<String, Option<String>>>,
 }
 

@@ -89,8 +89,9 @@ impl LabelledText {
 impl ChangeDocument {
     /// The change that is under way, or else one that the holder probably wants.
     pub(crate) fn find(situation: &Situation, begun: Option<&ChangeGoal>) -> Option<Self> {
-        let begun = begun.filter(|goal| !situation.has_outlived(goal));
-        let begun = begun.map(|goal| plan(situation, goal).into_begun());
+        let begun = begun
+            .filter(|goal| !situation.has_outlived(goal))
+            .map(|goal| plan(situation, goal).into_begun());
         if begun.as_ref().is_some_and(|change| !change.is_done) {
             return begun;
         }
@@ -148,8 +149,9 @@ fn describe_replaced_board(kind: ChangeKind, node: &str) -> String {
     }
 }
 
-/// Takes back what the core says about a state that the holder has chosen. It would warn that the
-/// old registration pays another address, and between two transactions advise switching off.
+/// Removes the core's warnings about a state that the holder has chosen. The core would warn that
+/// the old registration pays another address, and between the two transactions of a change it would
+/// advise switching the board off.
 pub(crate) fn drop_expected_warnings(
     holder: &mut HolderStatus,
     goal: &ChangeGoal,
@@ -158,7 +160,8 @@ pub(crate) fn drop_expected_warnings(
 ) {
     let Some(facts) = &holder.ledger_facts else {
         let height = holder.registration.height;
-        return excuse_old_reward(holder, goal, height);
+        excuse_old_reward(holder, goal, height);
+        return;
     };
     let entry_height = facts.entry.map(|entry| entry.since);
     let wanted = given_reward.or(goal.reward.as_deref());
@@ -169,8 +172,8 @@ pub(crate) fn drop_expected_warnings(
     excuse_old_reward(holder, goal, entry_height);
 
     let registration = &mut holder.registration;
-    let is_between = matches!(registration.stage, Stage::Ending | Stage::Ended);
-    if is_between && has_ended_as_planned && goal.kind != ChangeKind::Leave {
+    let is_between_registrations = matches!(registration.stage, Stage::Ending | Stage::Ended);
+    if is_between_registrations && has_ended_as_planned && goal.kind != ChangeKind::Leave {
         let next = "That is part of your change. Keep the board running, and send the new \
                     registration that it shows.";
         registration.next = Some(next.to_owned());

@@ -1,4 +1,5 @@
-//! The alerts that readers send for boards, as the program that sends alerts learns of them.
+//! Alerts that a board delegates to a reader, which sends them for it. The program that sends this
+//! node's alerts reads their state from this document.
 
 use hypernode_core::homes::delegation::Outcome;
 use hypernode_core::node::Node;

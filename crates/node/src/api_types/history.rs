@@ -1,4 +1,4 @@
-//! How the node has fared over time. The file `status.history` stores the same rows without the
+//! The node's statistics over time. The file `status.history` stores [`HistoryRow`]s without the
 //! names of their fields, so the order of the fields must not change.
 
 use hypernode_core::types::clock::Timestamp;

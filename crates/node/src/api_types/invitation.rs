@@ -138,7 +138,7 @@ impl InvitationDocument {
         })
     }
 
-    /// An invitation for the owner of a one-time key. Nothing if this node may not invite anybody.
+    /// An invitation for the owner of a one-time key. `None` if this node may not invite anybody.
     pub(crate) fn new(node: &Node, network_id: Hash, key: &PublicKey, now: Now) -> Option<Self> {
         let voucher = node.invite(key, now)?;
         Some(InvitationDocument {

@@ -1,4 +1,4 @@
-//! The state of this home's line, and the recent verdicts about all homes.
+//! The state of this home's internet line, and recent findings about why members were unreachable.
 
 use hypernode_core::homes::line::{
     DEAD_LINE_MS_MIN, HomeLine, LineState, LineVerdict, VerdictKind,
@@ -36,15 +36,15 @@ impl LineDocument {
     pub(crate) fn new(node: &Node, line: &HomeLine, now: Now) -> LineDocument {
         let view = OutageView::new(node, line);
         let own_key = node.public_key();
-        let mut own = line.verdicts.own().to_vec();
-        own.retain(|verdict| match verdict.kind {
+        let mut own_verdicts = line.verdicts.own().to_vec();
+        own_verdicts.retain(|verdict| match verdict.kind {
             VerdictKind::LineDown => verdict.duration_ms(now.wall) >= DEAD_LINE_MS_MIN,
             kind => kind != VerdictKind::Moved,
         });
 
         let others = line.verdicts.members().map(|key| (*key, line.verdicts.compare(key)));
         let mut verdicts = Vec::new();
-        for (public_key, list) in others.chain([(own_key, own)]) {
+        for (public_key, list) in others.chain([(own_key, own_verdicts)]) {
             let name = view.name_of(&public_key);
             let own = public_key == own_key;
             for LineVerdict { kind, from, to } in list {

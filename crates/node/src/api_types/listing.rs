@@ -42,7 +42,7 @@ impl ListingDocument {
     pub(crate) fn new(listed: &Listed, names: Names<'_>) -> ListingDocument {
         let Checkpoint { index, round, height, block, history, .. } = listed.checkpoint;
         let Checkpoint { state, registry, signers, voters, .. } = listed.checkpoint;
-        let brought = listed.voters.iter().flatten();
+        let new_voters = listed.voters.iter().flatten();
         ListingDocument {
             index,
             id: listed.checkpoint.id(),
@@ -54,7 +54,7 @@ impl ListingDocument {
             registry_digest: registry,
             signers_digest: signers,
             voters_digest: voters,
-            electorate: brought.map(|voter| VoterDocument::new(voter, None, names)).collect(),
+            electorate: new_voters.map(|voter| VoterDocument::new(voter, None, names)).collect(),
             toml: listed.to_toml(),
         }
     }

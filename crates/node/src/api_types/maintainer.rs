@@ -1,6 +1,6 @@
 //! The maintainer's screen: how the whole coin stands, as one of its readers sees it.
 //!
-//! The sentences are made here, so that the page and the command say the same. A figure that the
+//! The sentences are made here, so that the page and the command share them. A figure that the
 //! node does not know is null, and its sentence says why. Nothing here reads the database, so the
 //! screen stays cheap among thousands of members.
 //!
@@ -248,7 +248,11 @@ impl MaintainerDocument {
             (self.quorum.state == QuorumState::Unknown, "how much weight may fail"),
             (self.release.expires_at.is_none(), "when the release expires"),
         ];
-        doubts.into_iter().filter(|(holds, _)| *holds).map(|(_, what)| what.to_owned()).collect()
+        doubts
+            .into_iter()
+            .filter(|(is_unknown, _)| *is_unknown)
+            .map(|(_, topic)| topic.to_owned())
+            .collect()
     }
 }
 
@@ -265,11 +269,10 @@ fn find_missing_voters(
     progress: SealProgress,
 ) -> Option<MissingVotersDocument> {
     let quorum = &holder.quorum;
+    let has_unheard_voters = quorum.heard_voters.is_none_or(|heard| heard < quorum.voters);
     let missing = match progress {
         SealProgress::LacksVotes => node.missing_voters_in_standstill(status),
-        SealProgress::GoesOn if quorum.heard_voters < Some(quorum.voters) => {
-            node.missing_voters(status)
-        }
+        SealProgress::GoesOn if has_unheard_voters => node.missing_voters(status),
         SealProgress::GoesOn | SealProgress::Blocked | SealProgress::Unknown => return None,
     };
     MissingVotersDocument::new(network, &missing, quorum.weight)
@@ -301,13 +304,15 @@ fn count_ports(census: &Census) -> OpenPortsDocument {
     let unknown = census.members.saturating_sub(open + closed);
 
     let known = format!("Open ports: {open}. Closed ones: {closed}.");
-    let message = match (open + closed, unknown) {
-        (0, _) => "No member has told this node yet whether its port is open.".to_owned(),
-        (_, 0) => known,
-        _ => format!(
+    let message = if open + closed == 0 {
+        "No member has told this node yet whether its port is open.".to_owned()
+    } else if unknown == 0 {
+        known
+    } else {
+        format!(
             "{known} Those of {} are unknown, since members tell only their peers.",
             format_count(unknown as u64, "member")
-        ),
+        )
     };
     OpenPortsDocument { open, closed, unknown, message }
 }

@@ -1,5 +1,5 @@
-//! The answers for the holder of a node. The core makes all but the shares, which are read from the
-//! database.
+//! The answers for the holder of a node. Most of their content comes from the core. The node's
+//! shares of the rewards are read from the database here.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -270,7 +270,8 @@ impl PeriodShare {
         Some(share)
     }
 
-    /// `longer` is a period with the same end. It shows whether the node was a member before this one.
+    /// `longer` is a longer period with the same end. It shows whether the node was a member before
+    /// `period` began.
     fn new(period: FiguresDocument, address: &str, longer: Option<&PeriodShare>) -> PeriodShare {
         let FiguresDocument { from, to, .. } = period;
         let in_longer = longer.map_or(0, |longer| longer.rounds + longer.missed_rounds);

@@ -67,7 +67,7 @@ impl FromStr for MemberOrder {
 
 impl MemberOrder {
     fn compare(self, a: &MemberDocument, b: &MemberDocument) -> Ordering {
-        let order = match self {
+        let ordering = match self {
             MemberOrder::Name => Ordering::Equal,
             MemberOrder::Weight => b.weight.cmp(&a.weight),
             MemberOrder::State => state_rank(a.state).cmp(&state_rank(b.state)),
@@ -75,7 +75,7 @@ impl MemberOrder {
             MemberOrder::Present => b.present.partial_cmp(&a.present).unwrap_or(Ordering::Equal),
             MemberOrder::Blocks => b.blocks.cmp(&a.blocks),
         };
-        order.then_with(|| name_order(a).cmp(&name_order(b)))
+        ordering.then_with(|| name_order(a).cmp(&name_order(b)))
     }
 }
 

@@ -28,7 +28,7 @@ pub enum MemberState {
     Void,
 }
 
-/// Whether members with these weights and states could seal without any one of them.
+/// Whether members with these weights and states could still seal if any single one of them failed.
 pub(super) fn can_spare_any(members: &[(u8, MemberState)]) -> bool {
     let mut running: u64 = 0;
     let mut away: u64 = 0;
@@ -138,7 +138,8 @@ fn find_absence_of_newcomer(
     presence.not_up_since(key)
 }
 
-/// Among friends, this node soon misses whoever is not connected. Among strangers it does not.
+/// Whether this node cannot observe a member. Among friends it soon notices who is missing. On a
+/// public network it observes only the members that it is connected with.
 fn is_out_of_sight(is_connected: bool, network: &Network) -> bool {
     network.source == Source::Ledger && !is_connected
 }

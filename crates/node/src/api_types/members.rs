@@ -215,8 +215,9 @@ impl MembersDocument {
 
         for tally in &open {
             let mut decision = decision_document(tally, &ballots, node, network);
-            // Somebody's yes must not bring back a request that is declined. Our own yes stays
-            // listed while it can still admit the applicant, so that it can be taken back.
+            // Another member's vote must not bring back a request that this node has declined. Our
+            // own vote stays listed while it can still admit the applicant, so that it can be
+            // taken back.
             let declined_key = declined.iter().find(|key| {
                 matches!(tally.decision, Decision::Admit { member, .. }
                     if network.address_of(key) == member)
@@ -277,8 +278,8 @@ impl MembersDocument {
         own.is_some_and(|own| indispensable.contains(&name::title(own.name, &own.address)))
     }
 
-    /// A warning, if seals would be at risk without the member of this address. `is_dropped`: the
-    /// members drop it, and do not void it.
+    /// A warning if seals would be at risk without the member of this address. `is_dropped` is true
+    /// if the members drop it, and false if they void its registration.
     pub fn removal_warning(&self, address: &str, is_dropped: bool) -> Option<String> {
         warn_of_removal(&self.members, address, is_dropped)
     }
@@ -344,15 +345,15 @@ impl DecisionDocument {
 
 /// The running voters that a quorum cannot do without, or `None` if there is no quorum even now.
 fn indispensable_voters(voters: &[&MemberDocument]) -> Option<Vec<String>> {
-    let all = voters.iter().map(|voter| u64::from(voter.weight)).sum();
+    let total_weight = voters.iter().map(|voter| u64::from(voter.weight)).sum();
     let running = voters.iter().filter(|voter| voter.state == MemberState::Up);
     let present: u64 = running.clone().map(|voter| u64::from(voter.weight)).sum();
-    if !exceeds_two_thirds(present, all) {
+    if !exceeds_two_thirds(present, total_weight) {
         return None;
     }
 
-    let needed =
-        running.filter(|voter| !exceeds_two_thirds(present - u64::from(voter.weight), all));
+    let needed = running
+        .filter(|voter| !exceeds_two_thirds(present - u64::from(voter.weight), total_weight));
     let mut names: Vec<String> =
         needed.map(|voter| name::title(voter.name, &voter.address)).collect();
     names.sort();
@@ -510,7 +511,7 @@ const NEW_RULES_LABEL: &str = "the rules of version 0.3";
 /// Whether `members upgrade` votes for this setting.
 fn is_upgrade(setting: &Setting, node: &Node) -> bool {
     setting.parameter == SWITCH_PARAMETER_ID
-        || setting.parameter == BEAT_ROUNDS && !node.sealed_state().rule_set().has_rules_2()
+        || (setting.parameter == BEAT_ROUNDS && !node.sealed_state().rule_set().has_rules_2())
 }
 
 /// How people call a member: by its name, or by its address if it has none.

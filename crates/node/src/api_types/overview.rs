@@ -58,13 +58,13 @@ pub(crate) struct OverviewDocument {
     traffic: Vec<TrafficView>,
 }
 
-/// What the API keeps of its passes over all members.
+/// Cached results that would otherwise take a pass over all members for each request.
 #[derive(Default)]
 pub(crate) struct OverviewCache {
     pub attendance: AttendanceCache,
-    /// By the index of the signed seal, and the seal whose names they have.
+    /// Keyed by the index of the signed seal, and by the seal from which the names come.
     signers: Memo<(SealIndex, SealRef), Vec<String>>,
-    /// By the tip, the index of the newest seal, the slot, and a period of time.
+    /// Keyed by the tip, the index of the newest seal, the slot, and a period of time.
     round: Memo<(Point, SealIndex, Option<Slot>, u64), RoundView>,
 }
 
@@ -162,7 +162,7 @@ impl OverviewDocument {
         db: &dyn DbView,
         node: &Node,
         status: &Status,
-        (line, kept): (&HomeLine, &OverviewCache),
+        (line, cache): (&HomeLine, &OverviewCache),
         now: Now,
         traffic: &[TrafficEvent],
     ) -> OverviewDocument {
@@ -171,7 +171,7 @@ impl OverviewDocument {
         let names = &MemberNames::of(network);
         let name = names.name_or_start(status.name, &status.address);
 
-        let attendance = kept.attendance.get(node, now);
+        let attendance = cache.attendance.get(node, now);
         let registry = &node.sealed_state().registry;
         let first = registry.iter().take(SHOWN_MEMBERS_MAX).map(|entry| entry.address);
         let mut members =
@@ -219,8 +219,8 @@ impl OverviewDocument {
 
         let index = status.seal.newest_index();
         let signers =
-            kept.signers.get((index, node.newest_seal()), || list_signers(db, node, index));
-        let round = status.round.map(|round| kept.round_view(db, node, (status, round), now));
+            cache.signers.get((index, node.newest_seal()), || list_signers(db, node, index));
+        let round = status.round.map(|round| cache.round_view(db, node, (status, round), now));
         let seal = &status.seal;
 
         OverviewDocument {
@@ -250,7 +250,8 @@ impl OverviewDocument {
 }
 
 impl OverviewCache {
-    /// Describing a round reads its blocks, which hold a message of each member.
+    /// Describes a round. That reads its blocks, which hold a message of each member, so in a large
+    /// network the result is cached.
     fn round_view(
         &self,
         db: &dyn DbView,
@@ -273,7 +274,7 @@ impl OverviewCache {
     }
 }
 
-/// The first of those who have signed a seal.
+/// The names of a seal's signers, up to [`SHOWN_MEMBERS_MAX`] of them.
 fn list_signers(db: &dyn DbView, node: &Node, index: SealIndex) -> Vec<String> {
     let names = MemberNames::of(node.network());
     let voters = SealDocument::at(db, node.names(), index).map(|seal| seal.voters);

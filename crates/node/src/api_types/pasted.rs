@@ -57,7 +57,7 @@ fn is_valid(word: &str) -> bool {
     CheckedHrpstring::new::<Bech32m>(word).is_ok()
 }
 
-/// The rests of a text in lower case from each place at which `prefix` begins, also if it is broken.
+/// Each suffix of a lower-case text that begins with `prefix`, even if gaps interrupt the prefix.
 pub(super) fn find_starts<'a>(text: &'a str, prefix: &'a str) -> impl Iterator<Item = &'a str> {
     let first_letters = text.match_indices(&prefix[..1]);
     first_letters.map(|(start, _)| &text[start..]).filter(|rest| {
@@ -70,7 +70,7 @@ fn is_gap(character: char) -> bool {
     character.is_whitespace() || is_invisible(character) || is_hyphen(character)
 }
 
-/// The word with which a text in lower case begins, if other text stands between its parts.
+/// Reassembles the word that begins a lower-case text, when other text stands between its parts.
 ///
 /// A sender's name can look like a part of the word, and many short names leave too many ways to put
 /// it together. So this also tries without the pieces that repeat, and without each that may be a name.
@@ -131,8 +131,11 @@ fn list_suspects<'a>(pieces: &[&'a str]) -> Vec<BTreeSet<&'a str>> {
     suspects
 }
 
-/// All long pieces belong to the word. Of the short ones between two of them, one may: the end of a
-/// message that was also broken into lines, or a short last message. `is_whole` tells which.
+/// Joins `pieces` to `first` until `is_whole` accepts the result.
+///
+/// Every long piece belongs to the word. Of the short pieces between two long ones, at most one
+/// does: the end of a message that was also broken into lines, or a short last message. So each
+/// choice is followed as a reading of its own.
 fn join_pieces<'a>(
     first: &str,
     pieces: impl Iterator<Item = &'a str>,
@@ -152,11 +155,11 @@ fn join_pieces<'a>(
             without_short = readings.len();
             0
         } else {
-            let known = readings.len();
-            for at in 0..without_short.min(READINGS_MAX - known) {
+            let count_before = readings.len();
+            for at in 0..without_short.min(READINGS_MAX - count_before) {
                 readings.push(readings[at].clone() + piece);
             }
-            known
+            count_before
         };
 
         if let Some(word) = readings[first_changed..].iter().find(|reading| is_whole(reading)) {
@@ -172,7 +175,7 @@ pub(super) fn is_hyphen(character: char) -> bool {
 }
 
 /// The words with a right checksum that end with one of the pieces of `rest`, which is the text
-/// after the prefix. The checksum runs along, since a text may have thousands of pieces.
+/// after the prefix. The checksum is updated piece by piece, since a text may have thousands.
 fn words_with_checksum(rest: &str, prefix: Hrp) -> impl Iterator<Item = String> {
     let mut word = format!("{prefix}1");
     let mut checksum = Engine::<Bech32m>::new();

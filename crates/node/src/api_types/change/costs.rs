@@ -140,7 +140,7 @@ fn needs_new_key(situation: &Situation, goal: &ChangeGoal) -> bool {
     goal.old_node.as_ref() == Some(&situation.node)
 }
 
-/// An estimate of hours needs no minutes.
+/// Writes a duration in words, rounded to whole hours if it is two hours or more.
 fn round_for_people(ms: u64) -> String {
     if ms < 2 * HOUR_MS {
         return words(ms);

@@ -162,16 +162,16 @@ impl Situation {
         self.make_goal(kind, &request).ok()
     }
 
-    /// Whether a goal is history. Few holders come back to close a change that is complete, and it
+    /// Whether a goal is obsolete. Few holders come back to close a change that is complete, and it
     /// must not open again when something else happens to the registration.
     pub(super) fn has_outlived(&self, goal: &ChangeGoal) -> bool {
-        let later = self.own.as_ref().filter(|own| own.since > goal.height);
-        if goal.kind == ChangeKind::Leave && later.is_some() {
+        let newer_entry = self.own.as_ref().filter(|own| own.since > goal.height);
+        if goal.kind == ChangeKind::Leave && newer_entry.is_some() {
             return true;
         }
         let Some(ledger) = &self.ledger else { return false };
 
-        let blocks_since = later.map_or(0, |own| ledger.height.saturating_sub(own.since));
+        let blocks_since = newer_entry.map_or(0, |own| ledger.height.saturating_sub(own.since));
         let is_long_ago = blocks_since.saturating_mul(ledger.block_ms) > GOAL_KEPT_MS;
         let has_result_ended = ledger.ended.as_ref().is_some_and(|ended| {
             let has_wanted_reward = ended.reward.as_ref() == self.wanted_reward(goal);
@@ -180,12 +180,13 @@ impl Situation {
         is_long_ago || has_result_ended
     }
 
-    /// The node works only for the reward address that it was given, so that one counts first.
+    /// The reward address that the node was given, or else the goal's. The given address comes
+    /// first, because the node works for no other.
     pub(super) fn wanted_reward<'a>(&'a self, goal: &'a ChangeGoal) -> Option<&'a String> {
         self.given.reward.as_ref().or(goal.reward.as_ref())
     }
 
-    /// Gives the situation the addresses that a goal needs, and returns them to be saved.
+    /// Fills in the addresses that a goal needs. Returns the owner and the reward address to save.
     pub(crate) fn adopt(&mut self, goal: &ChangeGoal) -> (Option<String>, Option<String>) {
         let is_by_wallet = self.terms.sender == Sender::Wallet;
         if is_by_wallet && self.given.owner.is_none() {
@@ -194,7 +195,7 @@ impl Situation {
         }
 
         let pays_owner = is_by_wallet && goal.reward == self.given.owner;
-        if goal.kind == ChangeKind::Reward || self.given.reward.is_none() && !pays_owner {
+        if goal.kind == ChangeKind::Reward || (self.given.reward.is_none() && !pays_owner) {
             self.given.reward.clone_from(&goal.reward);
         }
         (self.given.owner.clone(), self.given.reward.clone())
@@ -294,11 +295,11 @@ impl Situation {
         }
 
         let named = request.old_node.as_ref();
-        let mut meant = self
+        let mut candidates = self
             .old_boards
             .iter()
             .filter(|old| old.is_registered && named.is_none_or(|named| *named == old.address));
-        match (meant.next(), meant.next()) {
+        match (candidates.next(), candidates.next()) {
             (Some(only), None) => Ok(only.address.clone()),
             (Some(_), Some(_)) => Err(WHICH_BOARD),
             (None, _) => Err(NO_OLD_BOARD),
@@ -319,11 +320,11 @@ impl Situation {
 
     /// The weight that the owner's balance is enough for after `fees`, or 0 if that is not known.
     pub(super) fn affordable_weight(&self, fees: i128) -> u8 {
-        let is_owners = self.terms.sender == Sender::Wallet
+        let is_owners_balance = self.terms.sender == Sender::Wallet
             && self.own.as_ref().is_none_or(|own| own.owner == self.given.owner);
-        let balance = if is_owners { self.balance().unwrap_or(0) } else { 0 };
-        let left = balance - fees;
-        (1..=WEIGHT_MAX).rfind(|weight| left >= self.collateral_units(*weight)).unwrap_or(0)
+        let balance = if is_owners_balance { self.balance().unwrap_or(0) } else { 0 };
+        let after_fees = balance - fees;
+        (1..=WEIGHT_MAX).rfind(|weight| after_fees >= self.collateral_units(*weight)).unwrap_or(0)
     }
 
     pub(super) fn collateral_units(&self, weight: u8) -> i128 {
@@ -332,7 +333,8 @@ impl Situation {
 }
 
 impl ChangeRequest {
-    /// Reduces `old_node` to the node's address. False if it is none of this network.
+    /// Reduces `old_node` to the node's address. Returns false if the text is not the address of a
+    /// node of this network.
     pub(crate) fn read_old_node(&mut self, network: &Network) -> bool {
         let Some(typed) = self.old_node.take().filter(|text| !text.trim().is_empty()) else {
             return true;

@@ -1,4 +1,5 @@
-//! All that a change is planned from, as plain data.
+//! The facts from which a change of the registration is planned, as plain data: what the ledger,
+//! the newest seal and the holder say.
 
 use hypernode_core::contract::event::IntendedRegistration;
 use hypernode_core::node::Node;
@@ -273,7 +274,8 @@ impl EntryReader<'_> {
         }
     }
 
-    /// An owner has only one node. Where a collateral is its own owner, the reward address must do.
+    /// The members that this node may replace: the `named` one, and those with the given owner. If
+    /// no owner is given, as where a collateral is its own owner, the reward address is compared.
     fn find_old_boards(&self, given: &IntendedRegistration, named: Option<&str>) -> Vec<OldBoard> {
         let state = self.node.sealed_state();
         let own = self.node.address();

@@ -27,14 +27,14 @@ pub(super) fn list(situation: &Situation, goal: &ChangeGoal) -> Vec<ChangeStep> 
         _ => planner.register_anew(),
     };
 
-    if let Some(next) = steps.iter_mut().find(|step| !step.is_done)
-        && !next.fields.is_empty()
+    if let Some(next_step) = steps.iter_mut().find(|step| !step.is_done)
+        && !next_step.fields.is_empty()
     {
-        next.refusal.clone_from(&situation.standing.refusal);
+        next_step.refusal.clone_from(&situation.standing.refusal);
         // Without the ledger, nobody knows whether this transaction has been sent already.
         let is_blind = situation.ledger.is_none() && goal.kind != ChangeKind::Leave;
         if is_blind {
-            next.obstacle = Some(NO_LEDGER.to_owned());
+            next_step.obstacle = Some(NO_LEDGER.to_owned());
         }
     }
     for step in steps.iter_mut().filter(|step| step.is_done || step.obstacle.is_some()) {
@@ -118,7 +118,7 @@ impl Planner<'_> {
             let sealed = situation.old_boards.iter().find(|old| old.address == *other);
             return Some(sealed.map_or(format!("0.0.0.0:0:{other}"), |old| old.data.clone()));
         }
-        // The readers tell a board only of its own owner, so the newest seal has to do.
+        // The readers tell a board only about its own owner, so look in the newest seal.
         let old = situation.old_board(self.goal).filter(|old| old.is_registered);
         old.map(|old| old.data.clone())
     }
@@ -216,11 +216,11 @@ impl Planner<'_> {
     }
 
     fn new_register_step(&self) -> ChangeStep {
-        // While the old registration stands, the node objects only to that.
-        let is_next = self.data_to_end().is_none();
+        // While the old registration stands, the node's only objection is that it stands.
+        let has_old_ended = self.data_to_end().is_none();
         ChangeStep {
             is_done: self.new_entry().is_some(),
-            obstacle: if is_next { self.situation.standing.objection.clone() } else { None },
+            obstacle: if has_old_ended { self.situation.standing.objection.clone() } else { None },
             ..new_step("register", "Send the new registration")
         }
     }
@@ -257,12 +257,12 @@ impl Planner<'_> {
         let reward = situation.wanted_reward(self.goal);
         let reward = reward.map(|reward| format!("--reward {reward} ")).unwrap_or_default();
         let data = situation.data.as_ref().unwrap_or(&situation.node);
-        let words = format!("{reward}--weight {} {options} {data}", self.goal.weight);
+        let arguments = format!("{reward}--weight {} {options} {data}", self.goal.weight);
 
         let is_done = self.new_entry().is_some();
         let Some(old) = self.data_to_end() else {
             let text = format!("The old registration has ended. {SEND_ONCE}");
-            let fields = command_field(format!("{TOOL} register {words}"));
+            let fields = command_field(format!("{TOOL} register {arguments}"));
             let by_hand = Some("Send the registration yourself.".to_owned());
             let step = if is_done { new_replace_step() } else { self.new_register_step() };
             return vec![ChangeStep { is_done, text, fields, by_hand, ..step }];
@@ -272,11 +272,12 @@ impl Planner<'_> {
             "One transaction spends the old collateral, and makes the new one. Your wallet adds any \
              coins that are missing for that and the fee. {SEND_ONCE}"
         );
-        let fields = command_field(format!("{TOOL} change --from {old} {words}"));
+        let fields = command_field(format!("{TOOL} change --from {old} {arguments}"));
         let by_hand = Some(format!("{} Then send the new registration.", self.advise_spending()));
         let mut steps = vec![ChangeStep { is_done, text, fields, by_hand, ..new_replace_step() }];
 
-        // One seal takes in both halves of that transaction. So the holder has used other coins.
+        // Our transaction ends the old registration and makes the new one in the same seal. If the
+        // new one is sealed while the old one stands, the holder has used other coins.
         if is_done && self.is_new_entry_sealed() {
             steps.push(self.end_by_tool(options));
         }
@@ -327,9 +328,9 @@ impl Planner<'_> {
 
     fn is_new_entry_sealed(&self) -> bool {
         let standing = &self.situation.standing;
-        let is_about_it =
+        let is_stage_of_new_entry =
             self.new_entry().is_some_and(|entry| Some(entry.since) == standing.height);
-        is_about_it && matches!(standing.stage, Stage::Counted | Stage::Active)
+        is_stage_of_new_entry && matches!(standing.stage, Stage::Counted | Stage::Active)
     }
 
     fn await_earning(&self) -> ChangeStep {
@@ -358,7 +359,7 @@ impl Planner<'_> {
         ChangeStep { text, expected_at: standing.next_at, ..step }
     }
 
-    /// Nobody waits for a board that is off already.
+    /// The step of waiting until the old board is not needed. A board that is off is not needed.
     fn await_old_release(&self) -> ChangeStep {
         let is_needed = self.situation.old_board(self.goal).is_some_and(|old| old.is_running);
         let (title, text) = match self.goal.kind {

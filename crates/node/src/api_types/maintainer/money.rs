@@ -1,7 +1,8 @@
 //! What is owed to the holders, when they are paid next, and how long the paying wallet lasts.
 //!
-//! Each reader works out the first two from the announced plan and the reports. A node has no
-//! access to a wallet, so it knows the balance only from the timer on its own machine.
+//! Each reader computes the amount owed and the next payout from the announced plan and the reports
+//! of payouts. A node has no access to a wallet, so it knows the balance only from the timer that
+//! pays from its own machine.
 
 use hypernode_core::types::clock::{Round, Timestamp};
 use hypernode_core::types::pow::{coins, units_of_decimal};
@@ -105,7 +106,7 @@ impl PayoutFacts {
                 "This node is still catching up, and may lack the newest reports.",
             );
         }
-        let (Some(next), Some(from)) = (&self.planned, self.first_unpaid_round) else {
+        let (Some(planned), Some(from)) = (&self.planned, self.first_unpaid_round) else {
             return OwedDocument::unknown("No plan is announced.");
         };
         let Some(to) = self.sealed_round.filter(|round| *round >= from) else {
@@ -113,11 +114,11 @@ impl PayoutFacts {
             return OwedDocument { amount: Some(coins(0)), ended_periods: Some(0), message };
         };
 
-        let ended_periods = match to.0.checked_sub(next.to.0) {
-            Some(rounds_after) => 1 + rounds_after / next.plan.rounds,
+        let ended_periods = match to.0.checked_sub(planned.to.0) {
+            Some(rounds_after) => 1 + rounds_after / planned.plan.rounds,
             None => 0,
         };
-        let amount = next.plan.units_for(from, to).map(|units| coins(units.into()));
+        let amount = planned.plan.units_for(from, to).map(|units| coins(units.into()));
         let span =
             if from == to { format!("round {to}") } else { format!("rounds {from} to {to}") };
         let rounds = match amount {
@@ -125,7 +126,7 @@ impl PayoutFacts {
             None => format!("It depends on the block rewards of {span}."),
         };
         let state = match ended_periods {
-            0 if next.due_at <= now => {
+            0 if planned.due_at <= now => {
                 "Their period is over, but not sealed to its end.".to_owned()
             }
             0 => "Their period is not over yet.".to_owned(),

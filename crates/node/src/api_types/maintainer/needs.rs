@@ -1,8 +1,8 @@
-//! What waits for a coin's maintainers, each with its step.
+//! The problems that a coin's maintainers must act on, each with the step to take.
 //!
-//! Most of it is the reader's own health reasons. The others are troubles that harm no single node
-//! yet, such as one dead reader of three. The steps are those of `docs/maintainer/`: the advice of a
-//! health reason is for holders, who can only wait for the maintainers.
+//! Most problems are the reader's own health reasons. The others harm no single node yet, such as
+//! one dead reader of three. The steps come from `docs/maintainer/`, because the advice of a health
+//! reason is written for holders, who can only wait for the maintainers.
 
 use hypernode_core::contract::registry_status::ReaderState;
 use hypernode_core::node::SealingState;
@@ -146,7 +146,7 @@ fn check_reader(ReaderDocument { name, status, .. }: &ReaderDocument) -> Option<
     Some(need(code, &title, &format!("On {}, {step}", status.host)))
 }
 
-/// A network of three is always thin. That needs nobody while all its voters are there.
+/// Warns of a thin quorum, but only if voters are missing: a network of three is always thin.
 fn check_margin(screen: &MaintainerDocument) -> Option<NeedDocument> {
     if screen.quorum.state != QuorumState::Thin {
         return None;

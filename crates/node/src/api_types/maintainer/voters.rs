@@ -1,4 +1,4 @@
-//! The voters whose votes are missing, and whose return would be enough for a seal.
+//! The voters whose votes are missing, and which of them must return before a round can be sealed.
 //!
 //! Thousands may be missing, so only a few are named. The maintainers' own servers come first,
 //! since they can start those themselves, and then the heaviest voters.
