@@ -25,9 +25,11 @@ mod payouts;
 
 /// What is wrong with the disk, with the journal, and with the last push to an archive.
 pub(crate) fn find_storage_problems(engine: &Engine, dir: Option<&Path>, now: Now) -> Vec<Reason> {
-    let push = dir.and_then(ArchiveState::read).and_then(|state| archive_push_problem(&state, now));
-    let disk = (engine.node().is_err() && dir.is_some_and(is_read_only)).then(read_only_problem);
-    engine.journal_problem().into_iter().chain(push).chain(disk).collect()
+    let push_problem =
+        dir.and_then(ArchiveState::read).and_then(|state| archive_push_problem(&state, now));
+    let is_disk_read_only = engine.node().is_err() && dir.is_some_and(is_read_only);
+    let disk_problem = is_disk_read_only.then(read_only_problem);
+    engine.journal_problem().into_iter().chain(push_problem).chain(disk_problem).collect()
 }
 
 /// Damage that the running node has met. It is only a hint while the core can do without that part.

@@ -1,7 +1,7 @@
 //! Each member's uptime and outages in the last 30 days.
 //!
-//! This comes from the record of outages. For the time before that begins, it comes from the sealed
-//! figures, which know only whole rounds.
+//! The figures come from the node's record of outages. For the time before that record begins, they
+//! come from the sealed counters, which know only whole rounds.
 
 use std::ops::Range;
 
@@ -210,7 +210,8 @@ fn sealed_outages(
 
 /// `heard / all`, rounded down to thousandths so that only a day without a gap gives 1.
 pub(super) fn uptime_fraction(heard: u64, all: u64) -> Option<f32> {
-    u16::try_from((heard * 1000).checked_div(all)?).ok().map(fraction)
+    let per_mille = (heard * 1000).checked_div(all)?;
+    u16::try_from(per_mille).ok().map(fraction)
 }
 
 fn read_counters(db: &dyn DbView, member: &Address, round: Round) -> Option<PresenceCounters> {
@@ -227,15 +228,15 @@ fn read_counters(db: &dyn DbView, member: &Address, round: Round) -> Option<Pres
 /// member was always or never heard need not be split.
 fn find_offline_periods(
     ends: (PresenceCounters, PresenceCounters),
-    mut lookups: usize,
+    mut lookups_left: usize,
     read: impl Fn(Round) -> Option<PresenceCounters>,
 ) -> Vec<(Round, Round)> {
     // The later half of an interval is searched first, so `found` is ordered newest first. Its last
     // period may still grow backwards, so the search goes on until there is one more than is shown.
     let mut found: Vec<(PresenceCounters, PresenceCounters)> = Vec::new();
-    let mut open = vec![ends];
+    let mut unsearched = vec![ends];
     while found.len() <= OUTAGES_PER_MEMBER_MAX
-        && let Some((first, last)) = open.pop()
+        && let Some((first, last)) = unsearched.pop()
     {
         let heard = last.rounds_online.saturating_sub(first.rounds_online);
         if heard >= last.total_rounds.saturating_sub(first.total_rounds) {
@@ -245,13 +246,15 @@ fn find_offline_periods(
         if heard == 0 {
             match found.last_mut() {
                 // The interval ends where the period found last begins, so they are one.
-                Some(later) if later.0.total_rounds == last.total_rounds => later.0 = first,
+                Some((later_start, _)) if later_start.total_rounds == last.total_rounds => {
+                    *later_start = first;
+                }
                 // The period found last is complete, and too short to be an outage.
                 Some(later) if !is_outage(later) => *later = (first, last),
                 Some(_) | None => found.push((first, last)),
             }
-        } else if let Some(left) = lookups.checked_sub(1) {
-            lookups = left;
+        } else if lookups_left > 0 {
+            lookups_left -= 1;
             // Some rounds have no seal of their own, so the reading for the middle may be `last` itself.
             // The interval is then split at its first seal, if it has one.
             let candidates = [Round(first.round.0.midpoint(last.round.0)), first.round.next()];
@@ -259,8 +262,8 @@ fn find_offline_periods(
             if let Some(middle) =
                 readings.find(|reading| first.round < reading.round && reading.round < last.round)
             {
-                open.push((first, middle));
-                open.push((middle, last));
+                unsearched.push((first, middle));
+                unsearched.push((middle, last));
             }
         } else {
             break;

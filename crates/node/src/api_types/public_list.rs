@@ -1,10 +1,10 @@
 //! The list of masternodes that anybody may see, if the node's owner allows it.
 //!
-//! It is made only from the sealed chain and the PoW ledger. What the node knows from its own
+//! The list is made only from the sealed chain and the PoW ledger. What the node knows from its own
 //! connections stays out, and so do IP addresses, although registrations have them.
 //!
-//! Strangers ask for it, as often as they like. So the list is made once for a seal, and a request
-//! only searches it, and gets a few rows.
+//! Strangers can ask for the list as often as they like. So it is built once for each seal, and a
+//! request only searches it and gets a few rows.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -285,8 +285,8 @@ impl PublicList {
 
     /// When the seal after this list's own counts as missing.
     fn overdue_at(&self, network: &Network) -> Timestamp {
-        let next = self.summary.round.map_or(network.first_round, Round::next);
-        let end = network.clock.start_of(next.next(), Slot(0));
+        let next_round = self.summary.round.map_or(network.first_round, Round::next);
+        let end = network.clock.start_of(next_round.next(), Slot(0));
         end.plus((network.clock.round_ms() / OVERDUE_PART_OF_ROUND).max(network.clock.slot_ms))
     }
 }

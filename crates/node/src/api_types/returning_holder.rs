@@ -16,7 +16,7 @@ pub(crate) fn withhold_registration(holder: &mut HolderStatus, status: &Status) 
     let has_signed = signed.vote.is_some() || signed.block.is_some();
     let lacks_chain = status.seal.index == SealIndex::GENESIS || status.sync.behind;
     let may_be_registered = match holder.registration.stage {
-        Stage::Unknown => is_restored || has_signed && lacks_chain,
+        Stage::Unknown => is_restored || (has_signed && lacks_chain),
         Stage::NotSent | Stage::Founder => is_restored && holder.ledger.fresh != Some(true),
         _ => false,
     };

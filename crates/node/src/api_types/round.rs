@@ -284,8 +284,8 @@ impl SlotContext<'_> {
         let blocks = self.blocks.iter().filter(|block| block.stored.header.header.slot == slot);
         let block = blocks.clone().find(|block| block.is_jurors_first());
 
-        let duty = db.get(Table::Duties, &tables::duty_key(round, slot));
-        let mut duty = duty.and_then(|bytes| tables::parse(&bytes));
+        let duty_bytes = db.get(Table::Duties, &tables::duty_key(round, slot));
+        let mut duty = duty_bytes.and_then(|bytes| tables::parse(&bytes));
         let juror = self.find_juror(slot, block, duty.is_some());
         let own = juror == Some(node.address());
 

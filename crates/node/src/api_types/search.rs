@@ -109,7 +109,7 @@ impl AccountDocument {
 
         let mut blocks = Vec::new();
         let mut messages = Vec::new();
-        let searched = scan_chain(db, from, |point, list| {
+        let searched = scan_chain(db, from, |point, txs| {
             if let Some(stored) = tables::header(db, &point) {
                 let header = stored.header.header;
                 if network.address_of(&header.forger) == *address {
@@ -122,7 +122,7 @@ impl AccountDocument {
                     });
                 }
             }
-            let own = list.into_iter().filter(|tx| tx.sender_address(network) == *address);
+            let own = txs.into_iter().filter(|tx| tx.sender_address(network) == *address);
             messages.extend(own.map(|tx| SentDocument::new(Some(point), tx, db, names)));
             true
         });
@@ -162,9 +162,9 @@ impl FoundDocument {
         from: Option<Height>,
     ) -> FoundDocument {
         let mut found = waiting.map(|tx| SentDocument::new(None, tx, db, names));
-        let searched = scan_chain(db, from, |point, list| {
+        let searched = scan_chain(db, from, |point, txs| {
             if found.is_none()
-                && let Some(tx) = list.into_iter().find(|tx| tx.id() == id)
+                && let Some(tx) = txs.into_iter().find(|tx| tx.id() == id)
             {
                 found = Some(SentDocument::new(Some(point), tx, db, names));
             }

@@ -113,8 +113,8 @@ impl StatusDocument {
     }
 }
 
-/// Leaves out a part that has a value of a newer version. The updater must still be able to read
-/// the health of the version that it has just installed.
+/// Deserializes a part of a document, or gives the default if it holds a value that only a newer
+/// version knows. The updater must be able to read the health of the version that it has installed.
 pub(super) fn if_understood<'de, D: Deserializer<'de>, T: DeserializeOwned + Default>(
     part: D,
 ) -> Result<T, D::Error> {

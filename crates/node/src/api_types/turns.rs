@@ -28,7 +28,7 @@ impl TurnsDocument {
         TurnsDocument { counts, pending, recent }
     }
 
-    /// A sentence about the newest turn that has failed, if that was within a day or is the last.
+    /// A sentence about the newest failed turn, if it was within a day or no turn has followed it.
     pub fn describe_last_failure(&self, now: Timestamp) -> Option<String> {
         let turn = self.recent.iter().rfind(|turn| turn.has_failed())?;
         let is_news = now.since(turn.starts_at) <= DAY_MS || self.recent.last() == Some(turn);

@@ -181,8 +181,9 @@ fn parse_setting(
         return Ok(Setting { parameter: known.number(), value });
     }
 
-    let later = Setting::OF_RULES_2.into_iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
-    let (name, parameter) = later.ok_or_else(|| VoteError::NoParameter(name.to_owned()))?;
+    let of_rules_2 =
+        Setting::OF_RULES_2.into_iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
+    let (name, parameter) = of_rules_2.ok_or_else(|| VoteError::NoParameter(name.to_owned()))?;
     let (least, most) = match parameter {
         BEAT_ROUNDS => (1, Beats::rarest(network).rounds()),
         PACE_MS => (0, network.clock.slot_ms),

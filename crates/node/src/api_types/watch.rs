@@ -230,7 +230,7 @@ impl NoticeDocument {
 }
 
 fn list_absent(node: &Node, absence_of: &dyn Fn(&PublicKey) -> Option<Away>) -> Vec<AwayDocument> {
-    // The sealed state would not do: it forgets the key of a member that has been silent for long.
+    // Ask `presence`, since the sealed state forgets the key of a member that is silent for long.
     let absent = node.presence().known_members().filter_map(|(key, _)| {
         let Away { since, is_leaving } = absence_of(key)?;
         let member = display_name(node.names(), key);

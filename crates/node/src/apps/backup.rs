@@ -77,26 +77,27 @@ impl App for BackupApp {
 }
 
 async fn show(request: &ApiRequest<'_>) -> ApiResult {
-    let last = LastBackup::read(data_dir(request.handle)?).map_err(|error| file_error(&error))?;
+    let last_backup =
+        LastBackup::read(data_dir(request.handle)?).map_err(|error| file_error(&error))?;
     let sealed = sealed_cold_key(request)?;
-    let kept = last.cold_key.as_ref();
+    let kept = last_backup.cold_key.as_ref();
     let has_separate_cold_key = sealed.is_some() && sealed != kept.map(|kept| kept.public_key);
 
     let mut outdated = Vec::new();
     // A node that is being restored would compare the backup with half a chain.
-    if last.made_at.is_some() && !request.engine().backup_facts()?.is_being_restored {
+    if last_backup.made_at.is_some() && !request.engine().backup_facts()?.is_being_restored {
         let cold_key = if has_separate_cold_key { None } else { kept.cloned() };
-        outdated = last.outdated_parts(&Backup { cold_key, ..gather(request).await? });
+        outdated = last_backup.outdated_parts(&Backup { cold_key, ..gather(request).await? });
         if kept.is_none() && may_name_cold_key(request)? && !outdated.contains(&"keys") {
             outdated.push("keys");
         }
     }
-    if request.has_password_changed_since(&last)? {
+    if request.has_password_changed_since(&last_backup)? {
         outdated.push("password");
     }
     ok(
         "hypernode.backup/1",
-        BackupDocument { made_at: last.made_at, outdated, has_separate_cold_key },
+        BackupDocument { made_at: last_backup.made_at, outdated, has_separate_cold_key },
     )
 }
 
@@ -112,7 +113,7 @@ async fn create(request: &ApiRequest<'_>) -> ApiResult {
     let _turn = request.app::<BackupApp>().turn.lock().await;
     let mut backup = gather(request).await?;
     backup.cold_key = provide_cold_key(request, &backup_request).await?;
-    // A card that takes no more writes is the best reason for a backup.
+    // The backup goes on after a failed write, since a failing card is the best reason for one.
     if let Err(error) = LastBackup::of(&backup).write(data_dir(request.handle)?) {
         log::warn!("the time of this backup cannot be saved: {error}");
     }
@@ -165,35 +166,40 @@ async fn provide_cold_key(
 ) -> Result<Option<LockedColdKey>, ApiError> {
     let handle = request.handle;
     let dir = data_dir(handle)?;
-    let mut last = LastBackup::read(dir).map_err(|error| file_error(&error))?;
+    let mut last_backup = LastBackup::read(dir).map_err(|error| file_error(&error))?;
     let sealed = sealed_cold_key(request)?;
     let may_name = may_name_cold_key(request)?;
     // The key of the last backup is useless if the chain has sealed another one.
-    let kept = last.cold_key.take().filter(|kept| sealed.is_none_or(|key| key == kept.public_key));
+    let kept =
+        last_backup.cold_key.take().filter(|kept| sealed.is_none_or(|key| key == kept.public_key));
     let is_first = kept.is_none();
 
-    let earlier =
+    let earlier_password =
         backup_request.earlier_password.as_ref().unwrap_or(&backup_request.password).clone();
     let seed = match kept {
-        Some(_) if earlier.is_empty() => return Ok(None),
-        Some(kept) => handle.compute(move || kept.unlock(&earlier)).await.map_err(|_| {
-            let message = "your last backup has another password, which also locks its cold key";
-            ApiError::conflict("earlier_password", message, "type that password too")
-        })?,
+        Some(_) if earlier_password.is_empty() => return Ok(None),
+        Some(kept) => {
+            handle.compute(move || kept.unlock(&earlier_password)).await.map_err(|_| {
+                let message =
+                    "your last backup has another password, which also locks its cold key";
+                ApiError::conflict("earlier_password", message, "type that password too")
+            })?
+        }
         None if may_name => random::bytes()?,
         None => return Ok(None),
     };
 
     let password = backup_request.password.clone();
     let salt = random::bytes()?;
-    last.cold_key = Some(handle.compute(move || LockedColdKey::new(seed, &password, salt)).await);
+    last_backup.cold_key =
+        Some(handle.compute(move || LockedColdKey::new(seed, &password, salt)).await);
 
     if may_name {
         let content = request.engine().sign_first_cold_order(&SecretKey::from_seed(seed)).to_text();
         let record = WriteRequest { topic: TOPIC.to_owned(), content, number: None, key: None };
         let is_list_request = false;
         // The chain accepts only the first cold key, so it is saved before it is named there.
-        let is_named = match last.write(dir) {
+        let is_named = match last_backup.write(dir) {
             Ok(()) => {
                 writing::submit(request.context(), vec![record], is_list_request).await.is_ok()
             }
@@ -204,7 +210,7 @@ async fn provide_cold_key(
             return Ok(None);
         }
     }
-    Ok(last.cold_key)
+    Ok(last_backup.cold_key)
 }
 
 fn sealed_cold_key(request: &ApiRequest<'_>) -> Result<Option<PublicKey>, ApiError> {

@@ -1,4 +1,4 @@
-//! Runs `hypernode watch --fallback` while there is work for it, and the owner runs no such service.
+//! Runs `hypernode watch --fallback` to send alerts, unless the owner runs an alert service.
 
 use std::rc::{Rc, Weak};
 
@@ -15,8 +15,10 @@ pub(super) async fn run(
     handle: Rc<NodeHandle>,
     child_command: ChildCommand,
 ) {
-    let Some(memory) = handle.data_dir.as_ref().map(|dir| dir.join("watch.json")) else { return };
-    let memory = memory.display().to_string();
+    let Some(memory_file) = handle.data_dir.as_ref().map(|dir| dir.join("watch.json")) else {
+        return;
+    };
+    let memory_file = memory_file.display().to_string();
     let link = &handle.alert_service;
     // Dropping this task kills the process.
     let mut running = None;
@@ -38,7 +40,7 @@ pub(super) async fn run(
         } else if running.is_none()
             && let Some(executor) = executor.upgrade()
         {
-            let mut command = child_command(&["watch", "--fallback", "--remember", &memory]);
+            let mut command = child_command(&["watch", "--fallback", "--remember", &memory_file]);
             let attempt = async move || child::run_once(&mut command).await;
             running = Some(handle.tasks.spawn(&executor, Job::Prober, attempt));
         }

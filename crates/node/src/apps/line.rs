@@ -1,5 +1,5 @@
-//! The task that feeds [`HomeLine`] with observations, tests the line for it, and stores its
-//! verdicts.
+//! Finds out whether this home's internet connection, its *line*, is down. [`HomeLine`] decides
+//! that without IO. This task feeds it with observations, runs its tests, and stores its verdicts.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -128,11 +128,11 @@ impl LineApp {
             line.on_frame(sender, &frame);
         }
 
-        let effects = line.step(now, &observed);
+        let output = line.step(now, &observed);
         if let Some(deadline) = line.next_step(now.mono, &observed) {
             self.handle.ticker.request_at(now.mono, deadline);
         }
-        if effects.starts_test {
+        if output.starts_test {
             start_test.try_send(()).expect("only one test runs at a time");
         }
 
@@ -144,8 +144,8 @@ impl LineApp {
         }
         *was_down = is_down;
 
-        self.files.borrow_mut().save(now.mono, &line.verdicts, effects.mark);
-        effects.frames
+        self.files.borrow_mut().save(now.mono, &line.verdicts, output.mark);
+        output.frames
     }
 
     async fn run_tests(&self, tests: Receiver<()>, results: Sender<TestResult>) {

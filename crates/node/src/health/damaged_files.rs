@@ -1,7 +1,8 @@
 //! Tells the owner which files were damaged, and what that has cost.
 //!
-//! Whoever finds a damaged file leaves its remains beside it. This looks for those remains, so the
-//! warning outlasts a restart, and covers the files of the watcher and the updater too.
+//! The code that finds a damaged file keeps the damaged copy, its *remains*, beside it. This module
+//! looks for those remains, so the warning outlasts a restart, and covers the files of the watcher
+//! and the updater too.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};

@@ -1,6 +1,6 @@
 //! Finds out whether a card still gets Debian's security updates.
 //!
-//! Debian's daily job ends well even if it has failed, so this goes by the dates of its files.
+//! Debian's daily job reports success even if it has failed, so we check the dates of its files.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;

@@ -68,7 +68,8 @@ impl MachineHealth {
         &self.problems
     }
 
-    /// A shortage says nothing about the files, so the last finding stands.
+    /// Updates `file_problem` from an attempt to read the key. A shortage of resources says nothing
+    /// about the files, so the last finding then stands.
     fn note_key(&mut self, key: Result<SecretKey, KeyError>) {
         if matches!(&key, Err(KeyError::Io { error, .. }) if is_shortage(error)) {
             return;
@@ -153,11 +154,11 @@ fn find_system_problems(updater_dir: &Path, now: Timestamp) -> Vec<Reason> {
     let uptime_ms = u64::try_from(sysinfo().uptime).unwrap_or_default() * 1000;
     let status = UpdateStatus::read(updater_dir)
         .unwrap_or_else(|_| UpdateStatus::of_damaged_file(updater_dir));
-    let are_wanted = match status.policy.as_deref() {
+    let are_updates_wanted = match status.policy.as_deref() {
         Some(policy) => matches!(policy, "auto" | "notify"),
         None => Path::new(TRUSTED_FILE).exists(),
     };
-    if are_wanted && let Some(why) = why_updates_stopped(&status, now, uptime_ms) {
+    if are_updates_wanted && let Some(why) = why_updates_stopped(&status, now, uptime_ms) {
         let text = format!("{why}; `hypernode update status` says more");
         problems.push(Reason::new("updates_stopped", text));
     }
@@ -176,7 +177,8 @@ fn why_updates_stopped(status: &UpdateStatus, now: Timestamp, uptime_ms: u64) ->
     if uptime_ms < UPDATER_START_MS {
         return None;
     }
-    if status.checked_at.map_or(uptime_ms, |at| now.since(at)) > UPDATER_SILENT_MS_MAX {
+    let silent_ms = status.checked_at.map_or(uptime_ms, |at| now.since(at));
+    if silent_ms > UPDATER_SILENT_MS_MAX {
         return Some("the board has not looked for updates for more than two days".to_owned());
     }
     if let Some(remedy) = &status.remedy {

@@ -54,8 +54,8 @@ impl TimerFiles {
         }
     }
 
-    /// If both files exist, the server has gone back to an old release in between, so that one's
-    /// file is the newer.
+    /// Prefers the old path. If both files exist, the server has gone back to an old release, so the
+    /// file at the old path is the newer one.
     fn read_status(&self) -> io::Result<Vec<u8>> {
         std::fs::read(&self.old_status).or_else(|_| std::fs::read(&self.status))
     }
@@ -65,7 +65,8 @@ pub(super) fn find_problem(files: &TimerFiles, now: Timestamp, uptime_ms: u64) -
     let is_silent_since = |at: Timestamp| now.since(at).min(uptime_ms) > SILENT_MS_MAX;
 
     let Ok(bytes) = files.read_status() else {
-        if !is_silent_since(changed_at(&files.options)?) {
+        let options_changed_at = changed_at(&files.options)?;
+        if !is_silent_since(options_changed_at) {
             return None;
         }
         if files.status.exists() {

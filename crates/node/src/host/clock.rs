@@ -58,8 +58,8 @@ impl SystemClock {
         }
     }
 
-    /// Remembers a yes. The kernel takes it back after nine hours without a time server, when the
-    /// clock is still good enough.
+    /// Whether the clock is synchronised, or has been since the start. The kernel withdraws that
+    /// after nine hours without a time server, although the clock is then still good enough.
     fn synchronised(&self, at: Instant, ask_system: fn() -> bool) -> bool {
         match self.last_sync_check.get() {
             Some((_, true)) => true,

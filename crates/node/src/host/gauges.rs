@@ -86,11 +86,16 @@ fn read_firmware_voltage(sys: &Path) -> Option<Voltage> {
     let mut devices = entries(sys.join("bus/platform/drivers/raspberrypi-firmware"));
     let text = devices.find_map(|device| read(&device, "get_throttled"))?;
     let bits = u32::from_str_radix(text.trim_start_matches("0x"), 16).ok()?;
-    Some(match (bits & 1, bits >> 16 & 1) {
-        (1, _) => Voltage::Low,
-        (_, 1) => Voltage::WasLow,
-        _ => Voltage::GoodSinceStart,
-    })
+    let is_low_now = bits & 1 != 0;
+    let was_low = bits & (1 << 16) != 0;
+    let voltage = if is_low_now {
+        Voltage::Low
+    } else if was_low {
+        Voltage::WasLow
+    } else {
+        Voltage::GoodSinceStart
+    };
+    Some(voltage)
 }
 
 fn entries(dir: PathBuf) -> impl Iterator<Item = PathBuf> {

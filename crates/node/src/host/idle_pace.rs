@@ -1,15 +1,16 @@
-//! How often a node looks for what nobody announces, such as a deleted file or a new address.
+//! How often a node polls for changes that cause no event, such as a deleted file or a new address.
 //!
-//! On a coin's network nothing happens for minutes between two blocks, and these looks would take
-//! more CPU time than all blocks and seals. Nobody waits for them there, so they are rarer. A client
-//! that asks for the node's health still gets a fresh answer.
+//! On a coin's network nothing happens for minutes between two blocks, and frequent polls would take
+//! more CPU time than all blocks and seals. Nobody waits for the results there, so the node polls
+//! less often. A client that asks for the node's health still gets a fresh answer.
 
 use hypernode_core::types::network::{Network, Source};
 
 /// With slots of this length, peers ping each other as seldom as they ever do.
 const CALM_SLOT_MS: u64 = 40_000;
 
-/// The times between two looks. All but the last are multiples of the first, so they share a wake.
+/// The times between two polls. All but `address_ms` are multiples of `tick_ms`, so that their
+/// polls share a wake-up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct IdlePace {
     /// Between two ticks of the tasks beside the core (`ticker.rs`).

@@ -8,7 +8,7 @@ use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed}
 /// logins. Pages that are not touched cost nothing.
 const RESERVED_BLOCKS: usize = 33 * 1024;
 
-/// Takes a small board seconds. `None` if the salt has less than 8 bytes.
+/// Derives the key, which takes seconds on a small board. `None` if the salt has less than 8 bytes.
 pub(crate) fn derive_key(password: &str, salt: &[u8], costs: Params) -> Option<[u8; 32]> {
     let mut key = [0; 32];
     let mut blocks = Vec::with_capacity(RESERVED_BLOCKS);

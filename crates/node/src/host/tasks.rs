@@ -91,7 +91,7 @@ impl JobSupervisor {
     pub async fn run(&self, job: Job, mut attempt: impl AsyncFnMut() -> String) {
         let (name, policy) = job.name_and_policy();
         let clock = SystemClock::start();
-        let mut in_a_row = 0;
+        let mut failures_in_a_row = 0;
         loop {
             self.set_failure(job, None);
             let begun = clock.now().mono;
@@ -103,15 +103,16 @@ impl JobSupervisor {
                 return;
             };
             if clock.now().mono.since(begun) > pause_ms << budget {
-                in_a_row = 0;
+                failures_in_a_row = 0;
             }
-            let pause = Duration::from_millis(pause_ms << in_a_row.min(budget));
-            if in_a_row <= budget {
-                let when = if in_a_row < budget { "in" } else { "from now on quietly, every" };
+            let pause = Duration::from_millis(pause_ms << failures_in_a_row.min(budget));
+            if failures_in_a_row <= budget {
+                let when =
+                    if failures_in_a_row < budget { "in" } else { "from now on quietly, every" };
                 log::error!(
                     "the task {name} has failed: {cause}; it starts again {when} {pause:?}"
                 );
-                in_a_row += 1;
+                failures_in_a_row += 1;
             }
             Timer::after(pause).await;
         }

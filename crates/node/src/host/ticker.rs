@@ -2,8 +2,8 @@
 //!
 //! Waking up costs an idle board more than the work that follows, so these tasks have no timers of
 //! their own. They all wait for the next *tick*. One comes within a second after a seal, a change
-//! of the connections, a client's order, or a task's deadline. Otherwise one comes every five
-//! or ten seconds (`idle_pace.rs`), for what nobody announces. No second has more than one.
+//! of the connections, a client's request, or a task's deadline. Otherwise one comes every five or
+//! ten seconds (`idle_pace.rs`), for changes that cause no event. No second has more than one tick.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;

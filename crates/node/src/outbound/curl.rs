@@ -68,7 +68,8 @@ impl Curl {
         let error =
             stderr.lines().rfind(|line| line.starts_with("curl: (")).unwrap_or("curl has failed");
         let status = stderr.lines().rev().find_map(|line| line.parse().ok()).unwrap_or(0);
-        Ok((status, (!ended.status.success()).then(|| error.to_owned())))
+        let failure = if ended.status.success() { None } else { Some(error.to_owned()) };
+        Ok((status, failure))
     }
 }
 

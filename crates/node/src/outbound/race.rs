@@ -21,7 +21,7 @@ pub async fn first_reachable(all: &[SocketAddr], deadline: Instant) -> Option<So
 }
 
 /// Tries all addresses, each a little after the one before. Returns the first success, or else the
-/// first failure. That is `None` if no attempt has ended in time.
+/// first failure. The error is `None` if no attempt has ended in time.
 pub async fn first_success<T, E, F: Future<Output = Result<T, E>>>(
     addresses: &[SocketAddr],
     deadline: Instant,

@@ -63,7 +63,10 @@ fn parse_answer(answer: &[u8], id: &[u8]) -> Option<IpAddr> {
     loop {
         let (&[kind @ .., high, low], rest) = attributes.split_first_chunk::<4>()?;
         let length = usize::from(u16::from_be_bytes([high, low]));
-        if let (XOR_MAPPED_ADDRESS, [_, FAMILY_IPV4, _, _, ip @ ..]) = (kind, rest.get(..length)?) {
+        let value = rest.get(..length)?;
+        if kind == XOR_MAPPED_ADDRESS
+            && let [_, FAMILY_IPV4, _, _, ip @ ..] = value
+        {
             let bits = u32::from_be_bytes(ip.try_into().ok()?) ^ MAGIC_COOKIE;
             return Some(Ipv4Addr::from_bits(bits).into());
         }

@@ -35,8 +35,9 @@ pub struct ChangeGoal {
 }
 
 impl ChangeGoal {
-    /// Whether the end of a registration is a step of this change. It is for the registration that the
-    /// change began with, and for a later one that has missed the goal, as with a mistyped address.
+    /// Whether the end of a registration is a step of this change. That holds for the registration
+    /// that the change began with, and for a later one that has missed the goal, as with a mistyped
+    /// address.
     pub(crate) fn has_to_end(&self, since: u64, weight: u8, has_wanted_reward: bool) -> bool {
         let has_missed = match self.kind {
             ChangeKind::Reward => !has_wanted_reward,

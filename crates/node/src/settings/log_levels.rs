@@ -57,12 +57,9 @@ impl LogLevels {
     /// Puts these log levels into effect for the whole process.
     pub fn apply(self) {
         *LEVELS.write().unwrap_or_else(PoisonError::into_inner) = self;
-        log::set_max_level(
-            self.overrides_by_part
-                .into_iter()
-                .flatten()
-                .fold(self.level_for(STATUS_REPORT_TARGET), Ord::max),
-        );
+        let part_levels = self.overrides_by_part.into_iter().flatten();
+        let most_verbose = part_levels.fold(self.level_for(STATUS_REPORT_TARGET), Ord::max);
+        log::set_max_level(most_verbose);
     }
 
     /// The level for the lines of a target.

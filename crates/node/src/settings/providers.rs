@@ -1,8 +1,8 @@
 //! The services that take alerts. To add one, give it a row in [`PROVIDERS`].
 //!
-//! A wrong contact would show only when an alert is lost, so each provider checks an address
-//! against the form that its service documents. And a text may quote a monitored server, so nothing
-//! in it may become markup, mention somebody, or load a preview.
+//! Without a check, a wrong contact would be noticed only when an alert is lost. So each provider
+//! checks an address against the form that its service documents. An alert may quote a monitored
+//! server, so nothing in its text may become markup, mention somebody, or load a preview.
 //!
 //! The address must fit the core's `Contact`. Addresses are tested in `http/contact.rs`, and requests
 //! in `tests/package/tell`.
@@ -233,7 +233,7 @@ fn check_telegram(url: &Webhook) -> Result<(), &'static str> {
     if !matches!(url.segments[..], [_, method] if method.eq_ignore_ascii_case("sendMessage")) {
         return Err("Telegram needs /sendMessage after the token");
     }
-    if !url.parameter("message_thread_id").is_none_or(is_number) {
+    if url.parameter("message_thread_id").is_some_and(|id| !is_number(id)) {
         return Err("Telegram's message_thread_id is a number");
     }
     match url.parameter("chat_id").unwrap_or_default() {
@@ -258,10 +258,11 @@ fn compose_telegram(url: &Webhook, _subject: &str, text: &str) -> Post {
     json_post(&url.without_query.replace("%3A", ":").replace("%3a", ":"), body)
 }
 
-/// Gotify runs under any name, so its path gives it away.
+/// Gotify can run under any host name, so it is also recognised by its path and query.
 fn is_gotify(url: &Webhook) -> bool {
     let has_its_query = url.query.is_empty() || url.parameter("token").is_some();
-    url.authority.starts_with("gotify.") || url.segments.last() == Some(&"message") && has_its_query
+    url.authority.starts_with("gotify.")
+        || (url.segments.last() == Some(&"message") && has_its_query)
 }
 
 fn check_gotify(url: &Webhook) -> Result<(), &'static str> {

@@ -207,7 +207,8 @@ pub(crate) fn parse_memory_class(text: &str) -> Result<MemoryClass, String> {
     if let Some(bytes) = parse_byte_size(text)
         && bytes >= MEMORY_BYTES_MIN
     {
-        return Ok(MemoryClass::of(bytes, false));
+        let is_32_bit = false;
+        return Ok(MemoryClass::of(bytes, is_32_bit));
     }
 
     let names = MemoryClass::ALL.map(MemoryClass::name).join(", ");

@@ -75,9 +75,9 @@ impl NonblockingWriter {
         Ok(NonblockingWriter { target, unwritten_bytes: Vec::new() })
     }
 
-    /// Writes a text; false when there is no room for it, and then nothing of it is written. One
-    /// that is begun will be finished. An error means that there is no reader any more, or that the
-    /// disk is full.
+    /// Writes a text. Returns false if there is no room for it, and then nothing of it is written.
+    /// The rest of a partly written text is written by later calls. An error means that there is no
+    /// reader any more, or that the disk is full.
     pub fn offer(&mut self, text: &[u8]) -> io::Result<bool> {
         let rest = std::mem::take(&mut self.unwritten_bytes);
         let written = self.write(&rest)?;

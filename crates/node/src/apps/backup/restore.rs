@@ -15,7 +15,7 @@ use crate::engine::Engine;
 use crate::http::api::app::MountedApp;
 use crate::http::api::{ApiError, ApiRequest, ApiResult, NodeHandle, ok};
 
-/// The pause between two attempts to add the monitors. They end once the node is a member.
+/// The pause between two attempts to add the monitors. They are retried until the node is a member.
 const RETRY_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Call this before the core gets its first input.
@@ -75,7 +75,8 @@ pub(super) fn show(request: &ApiRequest<'_>) -> ApiResult {
     ok("hypernode.restore/1", document)
 }
 
-/// The owner's word counts only for the members that the page has shown.
+/// Records the owner's statement that the missing members are gone for good. It is refused unless it
+/// names exactly the members that the node is waiting for.
 pub(super) fn confirm(request: &ApiRequest<'_>) -> ApiResult {
     let RestoreConfirmation { gone } = request.parse_json_body("bad_order")?;
     let progress = request.engine().node()?.restore_progress().filter(|progress| {

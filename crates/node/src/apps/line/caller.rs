@@ -69,7 +69,8 @@ impl Caller {
             self.next_target = (self.next_target + 1) % targets.len();
             match call(&targets[self.next_target], &self.home_ips).await {
                 Reply::Answered => return TestResult::Answered,
-                reply if reply == Reply::Private || silent.contains(&reply) => {}
+                Reply::Private => {}
+                reply if silent.contains(&reply) => {}
                 reply => silent.push(reply),
             }
         }

@@ -1,4 +1,5 @@
-//! The verdicts and the mark of the running node, in the folder `line` of the data directory.
+//! Stores the verdicts about outages, and the run mark, in the folder `line` of the data directory.
+//! The mark tells the next start whether this run ended in order or by a power cut.
 //!
 //! The mark is overwritten in place, which costs the card far less than a new file. It has two
 //! slots in different blocks, which take turns. A power cut during a write leaves the other one.
@@ -64,15 +65,16 @@ impl LineFiles {
         (files, mark, verdicts)
     }
 
-    /// Writes the verdicts if they have changed, and then the mark. That is written even on a full
-    /// disk, or a clean stop would look like a power cut.
+    /// Writes the verdicts if they have changed, and then the mark. The mark is written even if the
+    /// verdicts fail, as on a full disk. Otherwise a clean stop would look like a power cut.
     pub(super) fn save(&mut self, now: Monotonic, verdicts: &Verdicts, mark: Option<RunMark>) {
-        let is_due = (mark.is_some() || now >= self.next_save) && *verdicts != self.saved;
-        if !is_due && mark.is_none() {
+        let must_save_verdicts =
+            (mark.is_some() || now >= self.next_save) && *verdicts != self.saved;
+        if !must_save_verdicts && mark.is_none() {
             return;
         }
 
-        let saved = if is_due { self.write_verdicts(now, verdicts) } else { Ok(()) };
+        let saved = if must_save_verdicts { self.write_verdicts(now, verdicts) } else { Ok(()) };
         let marked = match mark {
             Some(mark) => self.write_mark(mark),
             None => Ok(()),

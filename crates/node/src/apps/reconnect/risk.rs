@@ -1,5 +1,5 @@
-//! Warns while a new address would split the network. Afterwards it is too late to agree on a way.
-//! Also words the warning for when a closed port has split it.
+//! Warns while a new internet address would split the network, because after the split it is too
+//! late to agree on a mailbox or a DNS name. Also builds the warning about a closed port.
 
 use hypernode_core::report::health::Reason;
 
@@ -31,7 +31,7 @@ pub(super) fn find_warning(own: &Home, others: &[Home]) -> Option<Reason> {
     let mut open = all.filter(|home| home.has_open_port == Some(true));
     let risk = match (open.next(), open.next()) {
         (Some(only), None) => format!("if {}'s home gets a new internet address", only.member),
-        // Two open ports rarely move at once, so an owner who has chosen is left in peace.
+        // Two open ports rarely move at once, so do not warn an owner who has made a choice.
         (Some(_), Some(_)) if own.mailbox.is_some() => return None,
         _ => "if their internet addresses change".to_owned(),
     };

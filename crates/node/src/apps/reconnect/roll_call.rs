@@ -1,4 +1,5 @@
-//! Finds out by letters whether a missing member still runs, without IO or a clock.
+//! Finds out whether a missing member still runs, by exchanging letters with it through the mailbox
+//! on an ntfy server. This module has no IO and no clock.
 //!
 //! When a router loses its port forwarding, each home sees the other fall silent, just as in a power
 //! cut. But both still reach the mailbox. So we write to a missing member and answer its letters,

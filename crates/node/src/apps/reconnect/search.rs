@@ -40,7 +40,7 @@ const DIAL_INTERVAL_MS: u64 = 15_000;
 /// The search for all missing members.
 #[derive(Default)]
 pub(super) struct Search {
-    /// The missing members, the one that we lost last first.
+    /// The missing members, the most recently lost first.
     missing: Vec<Missing>,
     subscribed_at: Monotonic,
     next_subscription_at: Monotonic,

@@ -96,8 +96,8 @@ pub(crate) async fn run(app: Rc<ReconnectApp>, handle: Rc<NodeHandle>, frames: S
         task.search.borrow_mut().end_subscription(task.now(), was_refused);
 
         if let Some(MailboxError { message, .. }) = error {
-            let earlier = task.app.error.replace(Some(message.clone()));
-            if earlier.is_none() {
+            let earlier_error = task.app.error.replace(Some(message.clone()));
+            if earlier_error.is_none() {
                 log::warn!("the mailbox at {server} cannot be used: {message}");
             }
         }
@@ -119,7 +119,7 @@ impl Task {
         if *self.server.borrow() != server {
             self.server.borrow_mut().clone_from(&server);
             *search = Search::default();
-            self.told.take();
+            self.told.borrow_mut().clear();
         }
 
         let engine = &self.handle.context.engine;
@@ -198,12 +198,11 @@ impl Task {
             }
             Some(describe_home(&engine, member, self.app.choices.borrow().get(&peer).cloned()))
         });
-        let own = describe_home(
-            &engine,
-            &node.own_addresses(),
-            self.handle.settings.in_force().mailbox.clone(),
-        );
-        self.handle.address_warning.replace(find_warning(&own, &others.collect::<Vec<_>>()));
+        let own_addresses = node.own_addresses();
+        let own_mailbox = self.handle.settings.in_force().mailbox.clone();
+        let own = describe_home(&engine, &own_addresses, own_mailbox);
+        let others: Vec<Home> = others.collect();
+        self.handle.address_warning.replace(find_warning(&own, &others));
     }
 
     /// Tells the API which missing members run, and whether a port is to blame.
