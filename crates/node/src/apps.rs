@@ -1,8 +1,8 @@
 //! Runs the applications of a node: its own, and those that the program plugs in as an `App`.
 //!
 //! The node's own applications make the backup, test the internet line, search for members that
-//! have a new address, and make sure that alerts are sent. The core works without them, and only the
-//! driver imports this module.
+//! have a new address, and make sure that alerts are sent. The core works without them, and only
+//! the driver imports this module.
 //!
 //! May import: `settings`, `api_types`, `host`, `disk`, `net`, `outbound`, `engine`, `http`, `health`.
 

@@ -5,8 +5,8 @@
 //! work before the launch, and years after its author has left. So it holds the network itself.
 //!
 //! A join line uses the alphabet of Bech32, but not its checksum, which is defined for at most
-//! 1,023 characters. The line states its own length, so a parser finds its end in a text with broken
-//! lines, and can tell that it was cut off.
+//! 1,023 characters. The line states its own length, so a parser finds its end in a text with
+//! broken lines, and can tell that it was cut off.
 
 use bech32::{ByteIterExt, Fe32, Fe32IterExt};
 use hypernode_core::types::checkpoint::{Checkpoint, Voter};

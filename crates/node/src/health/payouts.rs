@@ -54,8 +54,8 @@ impl TimerFiles {
         }
     }
 
-    /// Prefers the old path. If both files exist, the server has gone back to an old release, so the
-    /// file at the old path is the newer one.
+    /// Prefers the old path. If both files exist, the server has gone back to an old release, so
+    /// the file at the old path is the newer one.
     fn read_status(&self) -> io::Result<Vec<u8>> {
         std::fs::read(&self.old_status).or_else(|_| std::fs::read(&self.status))
     }

@@ -1,8 +1,8 @@
 //! How often a node polls for changes that cause no event, such as a deleted file or a new address.
 //!
-//! On a coin's network nothing happens for minutes between two blocks, and frequent polls would take
-//! more CPU time than all blocks and seals. Nobody waits for the results there, so the node polls
-//! less often. A client that asks for the node's health still gets a fresh answer.
+//! On a coin's network nothing happens for minutes between two blocks, and frequent polls would
+//! take more CPU time than all blocks and seals. Nobody waits for the results there, so the node
+//! polls less often. A client that asks for the node's health still gets a fresh answer.
 
 use hypernode_core::types::network::{Network, Source};
 

@@ -75,8 +75,8 @@ pub(super) fn show(request: &ApiRequest<'_>) -> ApiResult {
     ok("hypernode.restore/1", document)
 }
 
-/// Records the owner's statement that the missing members are gone for good. It is refused unless it
-/// names exactly the members that the node is waiting for.
+/// Records the owner's statement that the missing members are gone for good. It is refused unless
+/// it names exactly the members that the node is waiting for.
 pub(super) fn confirm(request: &ApiRequest<'_>) -> ApiResult {
     let RestoreConfirmation { gone } = request.parse_json_body("bad_order")?;
     let progress = request.engine().node()?.restore_progress().filter(|progress| {
