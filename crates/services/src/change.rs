@@ -30,7 +30,7 @@ pub mod last_good;
 pub mod prepare;
 pub(crate) mod repair;
 
-/// `hypernode-change.service` names this folder and this file too.
+/// `hypernode-change.service` also names `NEXT_DIR` and `PLAN_FILE`.
 const NEXT_DIR: &str = "next";
 const PLAN_FILE: &str = "plan";
 const PLAN_BYTES_MAX: u64 = 64;
@@ -51,7 +51,7 @@ enum Plan {
     ReplaceKey,
     /// Put back the last good copy of each damaged configuration file.
     RestoreConfiguration,
-    /// The same for each file that differs from its copy, whatever the reason.
+    /// Put back the copy of each configuration file that differs from it, whatever the reason.
     RevertConfiguration,
     /// Take the configuration and the network file as they are, and renew their copy.
     KeepConfiguration,

@@ -66,8 +66,8 @@ pub fn has_lost_configuration(config: &Path) -> bool {
     layers.key().exists() || layers.sign_state_dir().join(sign_state_file::FILE).exists()
 }
 
-/// Where a node with a damaged configuration would answer. The package's watcher may not read the
-/// copy, and takes the usual place.
+/// The socket at which a node with a damaged configuration would answer. The package's watcher may
+/// not read the configuration's last good copy, so it gets the default socket.
 pub fn find_socket(named: Option<&Path>) -> Option<PathBuf> {
     let config = main_file(named)?;
     if let Ok(review) = Review::of(&config)

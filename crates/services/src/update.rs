@@ -119,8 +119,8 @@ impl VerifiedRelease {
         Ok(VerifiedRelease { offer, description, source, machine })
     }
 
-    /// Fetches a release that will be copied into `dir`. If that is the timer's, a refusal is noted
-    /// there.
+    /// Fetches a release that will be copied into `dir`. If `dir` is the timer's download
+    /// directory, a description that fails verification is saved there, so that root can say why.
     pub fn fetch_for(
         dir: &Path,
         settings: &Settings,
@@ -136,7 +136,7 @@ impl VerifiedRelease {
         found
     }
 
-    /// Whether the release is newer than this program. Fails if this machine has no way to it.
+    /// Whether the release is newer than this program. Fails if this machine cannot update to it.
     pub fn is_newer(&self) -> Result<bool, CommandError> {
         self.wanted_package().map(|package| package.is_some())
     }

@@ -65,15 +65,15 @@ pub(super) fn check_origin(
     let key = secret::parse(&backup.key, "the backup")?.public();
     let network = Network::parse(&backup.network).map_err(|_| refuse(BackupError::Newer))?;
     let summary = BackupSummary::new(backup, &network);
-    let network = network.id();
+    let network_id = network.id();
 
     let facts = board.facts();
     let fits_other_file = match part {
-        DamagedPart::Key => board.own_network().is_ok_and(|own| own.id() == network),
+        DamagedPart::Key => board.own_network().is_ok_and(|own| own.id() == network_id),
         _ => facts.key_origin().is_none() || board.own_key()?.public() == key,
     };
     let fits_key = facts.own_key().is_none_or(|own| own == key);
-    if fits_other_file && fits_key && facts.sign_state.allows(network) {
+    if fits_other_file && fits_key && facts.sign_state.allows(network_id) {
         return Ok(summary);
     }
     let message = format!("this is the backup of {summary}: another board, or an earlier network");

@@ -36,7 +36,7 @@ pub(super) struct Board<'a> {
     pub config: &'a Path,
     review: Review,
     pub mark: RunMarkFile,
-    /// As they were when the process began.
+    /// The requests that were on the disk when the process began.
     requests: Requests,
     checked: RefCell<Option<Checked>>,
     start_failure: RefCell<Option<CommandError>>,
@@ -63,7 +63,8 @@ impl<'a> Board<'a> {
         })
     }
 
-    /// A board whose owner has asked, so that it looks into all that a start would let pass.
+    /// A board for `hypernode repair`. The owner has asked, so it also examines the doubts and the
+    /// database, which a start would skip.
     pub(super) fn for_command(config: &'a Path, review: Review) -> Result<Self, CommandError> {
         let mut board = Board::new(config, review)?;
         board.requests.choice = true;
@@ -136,7 +137,7 @@ impl<'a> Board<'a> {
         Rescue { mark: self.mark.clone(), may_fetch_chain: Box::new(may_fetch_chain), doubt }
     }
 
-    /// Notes that the owner is told of this trouble. The page ends a run of deaths or repairs.
+    /// Notes that the owner is told of this trouble, and resets the counts of deaths and repairs.
     pub(super) fn begin_asking(&self, trouble: &Diagnosis) {
         RepairRequest::delete_all(&self.layers().data_dir());
         let question = serde_json::json!(self.question(trouble.clone()));
@@ -262,15 +263,15 @@ impl<'a> Board<'a> {
             return found;
         }
 
-        let obstacle = match (self.repair_failure.borrow().clone(), self.facts().disk) {
+        let disk_fault = match (self.repair_failure.borrow().clone(), self.facts().disk) {
             (Some(failure), _) => failure.after("the repair has failed"),
             (None, DiskState::Full) => disk_failure("the disk is full").action("free some space"),
             (None, DiskState::Failing) => disk_failure("the disk takes no writes"),
             (None, DiskState::Writable) => disk_failure("repairs do not last on this disk"),
         };
         // With this exit code, systemd tries again if there is no page.
-        let message = format!("{}; {}", found.message(), obstacle.message());
-        disk_failure(&message).action(obstacle.advice().unwrap_or("check the disk"))
+        let message = format!("{}; {}", found.message(), disk_fault.message());
+        disk_failure(&message).action(disk_fault.advice().unwrap_or("check the disk"))
     }
 
     pub(super) fn failure_of(&self, cause: Cause) -> CommandError {
@@ -293,8 +294,8 @@ impl<'a> Board<'a> {
                 self.checked.borrow().as_ref().and_then(|checked| checked.failure.clone())
             }
             Cause::RepairRequested => {
-                let is = "is damaged, or follows a restart of the network that was voided";
-                Some(database::failure(&data_dir, is))
+                let fault = "is damaged, or follows a restart of the network that was voided";
+                Some(database::failure(&data_dir, fault))
             }
             Cause::SealsLost => {
                 let advice = "if you have an archive with those seals, restore it";
@@ -322,10 +323,10 @@ impl<'a> Board<'a> {
         failure.unwrap_or_else(|| disk_failure("a file could not be read a moment ago"))
     }
 
-    /// The error for a network file that `is` as these words say.
-    fn network_failure(&self, is: &str) -> CommandError {
+    /// The error for a network file. `fault` follows its path in the message, such as "is damaged".
+    fn network_failure(&self, fault: &str) -> CommandError {
         let path = self.layers().network_file().unwrap_or_default();
-        CommandError::new(Exit::Configuration, "network", format!("{} {is}", path.display()))
+        CommandError::new(Exit::Configuration, "network", format!("{} {fault}", path.display()))
     }
 
     fn key_failure(&self, cause: Cause) -> CommandError {
@@ -352,7 +353,8 @@ impl<'a> Board<'a> {
     }
 }
 
-/// With this exit code, systemd tries again in a moment.
+/// The error for a lack of memory or file descriptors. With its exit code, systemd tries again in a
+/// moment.
 pub(super) fn shortage() -> CommandError {
     CommandError::new(Exit::Later, "shortage", "the node's files cannot be read at present")
         .action(file_permissions::SHORTAGE_ACTION)

@@ -1,7 +1,7 @@
 //! The buttons of the page, for `hypernode repair`.
 //!
 //! The command works on the files, so it needs neither a page nor a login. If a process serves the
-//! page, the command offers what that one offers, and has it start again after the repair.
+//! page, the command offers the same repairs as that process, and has it start again afterwards.
 
 use std::path::Path;
 
@@ -27,7 +27,7 @@ pub struct StoppedNode<'a> {
     question: Option<Question>,
 }
 
-/// One of the ways that are offered for a [`StoppedNode`].
+/// One of the repairs that are offered for a [`StoppedNode`].
 pub struct ChosenAction<'a> {
     board: &'a Board<'a>,
     trouble: &'a Diagnosis,
@@ -44,9 +44,12 @@ impl<'a> StoppedNode<'a> {
         }
 
         let board = Board::for_command(config, review)?;
-        let on_page = board.mark.read().question;
-        let question = match on_page.and_then(|json| json_file::parse(json.to_string().as_bytes()))
-        {
+        let on_page = board
+            .mark
+            .read()
+            .question
+            .and_then(|json| json_file::parse(json.to_string().as_bytes()));
+        let question = match on_page {
             Some(question) => Some(question),
             None => find_trouble(&board)?.map(|trouble| board.question(trouble)),
         };
@@ -87,7 +90,7 @@ impl ChosenAction<'_> {
         Ok((opened, summary.map_err(to_failure)?))
     }
 
-    /// Makes the repair. The way `backup` needs the `opened` file.
+    /// Makes the repair. [`RepairAction::Backup`] needs the `opened` file.
     pub fn carry_out(&self, opened: Option<&Backup>) -> Result<(), CommandError> {
         let ChosenAction { board, trouble, way } = *self;
         match (way, opened) {

@@ -19,7 +19,8 @@ use hypernode_node::host::service_manager::ServiceManager;
 
 use super::facts::{Check, DatabaseFile};
 
-/// Each step of a start gets five minutes, in which the slowest card reads far more than this.
+/// How many pages are checked between two reports to systemd. Each report gives the start five more
+/// minutes, in which the slowest card reads far more than this.
 const PAGES_PER_REPORT: usize = 2_048;
 
 /// The result of a check, and the error that describes it unless the database is intact.
@@ -92,12 +93,12 @@ pub(super) fn check(layers: &Layers) -> Checked {
     Checked { check: if is_foreign { Check::Foreign } else { check }, failure }
 }
 
-/// The error for a database that `is` as these words say.
-pub(super) fn failure(data_dir: &Path, is: &str) -> CommandError {
+/// The error for a database. `fault` follows its path in the message, such as "is damaged".
+pub(super) fn failure(data_dir: &Path, fault: &str) -> CommandError {
     CommandError::new(
         Exit::Damaged,
         "database",
-        format!("the database in {} {is}", data_dir.display()),
+        format!("the database in {} {fault}", data_dir.display()),
     )
     .action("`hypernode db check` says what to do without the page")
 }

@@ -166,7 +166,7 @@ pub(super) fn sign_state(layers: &Layers) -> SignState {
     }
 }
 
-/// What cannot be read counts against an automatic repair.
+/// The node's place in its network. A file that cannot be read counts against an automatic repair.
 pub(super) fn role(layers: &Layers) -> Role {
     let Ok(network) = layers.network() else { return Role::default() };
     let data_dir = layers.data_dir();

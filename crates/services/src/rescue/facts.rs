@@ -126,7 +126,7 @@ pub(super) enum Check {
     Damaged,
     /// A page could not be read in two attempts.
     Unreadable,
-    /// The same, and the page is in the journal.
+    /// A page of the journal could not be read in two attempts.
     JournalUnreadable,
     /// It may be intact, and of another network or a later release.
     Foreign,

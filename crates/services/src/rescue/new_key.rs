@@ -45,17 +45,17 @@ pub(super) async fn plan(board: &Board<'_>, way: RepairAction) -> Result<(), Api
     planned
 }
 
-/// Anybody may join a coin's network. Friends would have to invite the new key, so there it begins a
-/// network of its own, whose page takes an invitation.
+/// The set-up request for the new node. On a coin's network it joins again, since anybody may.
+/// Friends would have to invite the new key, so among friends it begins a network of its own, whose
+/// page takes an invitation.
 fn setup_request(settings: &Settings, way: RepairAction) -> Result<Value, CommandError> {
     let network = &*settings.network;
     if network.source == Source::Ledger {
         let recovery_state = if_readable(RecoveryState::read(&settings.data_dir, network))?;
         let peer =
             settings.peers.iter().chain(&recovery_state.hosts).next().map(ToString::to_string);
-        return Ok(
-            json!({ "join": recovery_state.network_in_force(network.clone()).to_toml(), "peer": peer }),
-        );
+        let network_file = recovery_state.network_in_force(network.clone()).to_toml();
+        return Ok(json!({ "join": network_file, "peer": peer }));
     }
 
     // Only a board that was alone is known to be the founder.

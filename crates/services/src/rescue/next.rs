@@ -63,14 +63,16 @@ pub(super) fn next_step(facts: &Facts) -> Next {
     }
 }
 
-/// A full disk may still have room for a repair. A failing one may only pretend that a file is lost.
+/// Whether the board may try a repair by itself. A full disk may still have room for one, but on a
+/// failing disk a file may only seem to be lost.
 fn may_repair(facts: &Facts) -> bool {
     facts.disk != DiskState::Failing
         && !facts.attempts.has_repair_failed
         && (facts.attempts.repairs as usize) < REPAIRS_MAX
 }
 
-/// The trouble's own buttons stay if the disk takes writes, since another way may still work.
+/// Marks the disk as the fault, and offers a backup first if one can be made. The trouble's own
+/// buttons stay if the disk takes writes, since another repair may still work.
 fn blame_disk(facts: &Facts, trouble: Diagnosis) -> Diagnosis {
     let mut ways =
         if facts.disk == DiskState::Writable { trouble.ways } else { vec![RepairAction::Retry] };
@@ -187,10 +189,13 @@ fn judge_database(facts: &Facts) -> Option<Next> {
     }
 
     let Some(check) = facts.database.check else {
-        // A crash that leaves no mark would be repeated for ever.
+        // A crash that cannot be recorded would be repeated for ever, so then we check first.
         let may_have_died = attempts.needs_check || attempts.is_unrecorded;
         let is_requested = requests.check || requests.database_repair;
-        return (may_have_died || is_requested).then_some(Next::CheckDatabase);
+        if may_have_died || is_requested {
+            return Some(Next::CheckDatabase);
+        }
+        return None;
     };
     let Check::Intact { has_seals } = check else { return judge_check(facts, check) };
     if !requests.database_repair {
@@ -279,7 +284,8 @@ fn judge_sign_state(facts: &Facts) -> Option<Next> {
         return Some(Next::Repair(Repair::SignState, trouble));
     }
     let Some(check) = facts.database.check else { return Some(Next::CheckDatabase) };
-    let mut trouble = lone_trouble(facts, cause, check == Check::Intact { has_seals: true });
+    let has_seals = check == Check::Intact { has_seals: true };
+    let mut trouble = lone_trouble(facts, cause, has_seals);
 
     // A copied folder has no sign state. If the files are such an old copy, somebody may have joined
     // since, so listening comes first. Otherwise it comes just before the button that loses all.
@@ -296,14 +302,16 @@ fn judge_sign_state(facts: &Facts) -> Option<Next> {
     Some(Next::Ask(trouble))
 }
 
-/// A founder's key from a backup file waits too, and seems alone while it fetches its first seals.
-/// But it has begun without a chain, and its database knows no vote.
+/// Whether the key waits for the other members, although the node has its own chain. A founder's
+/// key from a backup file waits too, and seems alone while it fetches its first seals. But it has
+/// begun without a chain, and its database knows no vote.
 fn is_waiting_with_own_chain(facts: &Facts) -> bool {
     let is_incomplete = matches!(facts.sign_state, SignState::Intact { is_incomplete: true, .. });
     is_incomplete && facts.is_waiting && (facts.has_kept_chain || facts.has_own_chain())
 }
 
-/// Without any seal, the key would sign its first seal again.
+/// The choices of a lone board. Signing alone is offered only if it has seals, since otherwise the
+/// key would sign its first seal again.
 fn lone_trouble(facts: &Facts, cause: Cause, has_seals: bool) -> Diagnosis {
     let damage = if has_seals { DamagedPart::SignState } else { DamagedPart::Database };
     Diagnosis::new(damage, cause)

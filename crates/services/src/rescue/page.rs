@@ -17,7 +17,8 @@ use super::trouble::Diagnosis;
 use crate::setup::port_url;
 use crate::setup::server::Server;
 
-/// A full disk or a port in use may recover without the owner, and an update's trial ends.
+/// How often the board tries again. A full disk or a port in use may recover without the owner, and
+/// an update's trial ends.
 const RETRY_MS: u64 = 60_000;
 
 /// Returns the trouble's failure if the node has no page.
@@ -73,8 +74,8 @@ async fn keep_trying(board: &Board<'_>, routes: &RescueRoutes<'_>) -> AfterStop 
     manager.ready();
 
     let mut retry_at = clock.now().mono.plus(RETRY_MS);
-    let commands = board.mark.read().commands;
-    while !routes.is_done() && board.mark.read().commands == commands {
+    let commands_at_start = board.mark.read().commands;
+    while !routes.is_done() && board.mark.read().commands == commands_at_start {
         let now = clock.now().mono;
         if now >= retry_at {
             retry_at = now.plus(RETRY_MS);

@@ -81,9 +81,9 @@ impl Routes for RescueRoutes<'_> {
             ("/rescue", &Method::POST) => {
                 let request: RescueRequest = server.read_order(head, body).await?;
                 // As on the node, a token alone can neither take the key nor give it up.
-                if request.way == RepairAction::Download
-                    || (request.way.is_irreversible() && server.requires_password()?)
-                {
+                let needs_password = request.way == RepairAction::Download
+                    || (request.way.is_irreversible() && server.requires_password()?);
+                if needs_password {
                     server.check_password(&request.password).await?;
                 }
                 self.carry_out(request).await
@@ -136,8 +136,9 @@ impl<'a> RescueRoutes<'a> {
             return;
         }
 
-        // Only another start can tell. That closes the page, and ends a login that the disk could
-        // not save. So it waits for the owner to leave, unless the disk works again.
+        // Only another start can tell whether an unknown trouble has passed. A start closes the
+        // page, and ends a login that the disk could not save. So it waits for the owner to leave,
+        // unless the disk works again.
         let has_recovered = self.board.facts().disk < self.disk_at_first;
         self.is_done.set(has_recovered || !was_visited);
     }
@@ -210,7 +211,8 @@ impl<'a> RescueRoutes<'a> {
         repaired?;
 
         self.is_done.set(true);
-        Ok(self.state(true))
+        let is_owner = true;
+        Ok(self.state(is_owner))
     }
 
     /// Lets the page offer the backup after a repair has failed. A file that is in use is no fault

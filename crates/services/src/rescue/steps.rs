@@ -14,7 +14,7 @@ pub(super) enum Step {
     CountRepair,
     /// Plans to put back the copies of the configuration files that are damaged for certain.
     RestoreConfiguration,
-    /// The same for each file that differs from its copy.
+    /// Plans to put back the copy of each configuration file that differs from it.
     RevertConfiguration,
     /// Plans to renew the copy from the configuration and the network file as they are.
     KeepConfiguration,
@@ -58,8 +58,8 @@ pub(super) fn steps_of_repair(repair: Repair) -> Vec<Step> {
     [&[Step::CountRepair], steps].concat()
 }
 
-/// What a button does. Those that take more from the owner have no steps here: `backup` and
-/// `new_key` do them.
+/// The steps of a button. Repairs that need more input from the owner have no steps here: the
+/// modules `backup` and `new_key` carry them out.
 pub(super) fn steps_of_way(way: RepairAction, trouble: &Diagnosis) -> &'static [Step] {
     match way {
         RepairAction::LastGood if trouble.part == DamagedPart::Key => &[Step::RestoreKey],

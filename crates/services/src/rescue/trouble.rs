@@ -1,4 +1,4 @@
-//! What keeps a node from starting, the ways on, and the words in which its owner is told.
+//! What keeps a node from starting, the possible repairs, and the words in which its owner is told.
 
 use serde::{Deserialize, Serialize};
 

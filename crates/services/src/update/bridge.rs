@@ -26,7 +26,7 @@ use super::settings::{self, PIN_FILE, Settings};
 use super::source::{FETCH_DIR, Source};
 use super::version::Version;
 
-/// Each has a package of some megabytes.
+/// How many bridges are kept. Each takes some megabytes for its package.
 const KEPT_BRIDGES_MAX: usize = 8;
 
 /// Where the package of a kept bridge can be had.
@@ -138,8 +138,8 @@ pub(super) fn keep(
 
     let mut versions = Vec::from_iter(kept_bridges().iter().map(|bridge| bridge.version));
     versions.sort_unstable();
-    if let Some(newest_to_go) = versions.iter().rev().nth(KEPT_BRIDGES_MAX) {
-        forget_up_to(*newest_to_go);
+    if let Some(newest_to_delete) = versions.iter().rev().nth(KEPT_BRIDGES_MAX) {
+        forget_up_to(*newest_to_delete);
     }
     Ok(())
 }
@@ -158,7 +158,8 @@ pub(super) fn find_package(version: Version, package: &Package) -> PackageLocati
     }
 }
 
-/// Its signatures were checked when it was kept, and only root can have changed it since.
+/// Reads a kept bridge without checking its signatures. They were checked when it was kept, and
+/// only root can have changed it since.
 fn read_kept(version: Version) -> Option<Offer> {
     let source = Source::Directory(kept_directory(version));
     Offer::parse(&source.text(release::FILE, release::FILE_MAX).ok()?).ok()
@@ -167,7 +168,7 @@ fn read_kept(version: Version) -> Option<Offer> {
 /// Deletes the kept bridges that are not newer than this version.
 pub(super) fn forget_up_to(version: Version) {
     for kept in kept_versions().filter(|kept| *kept <= version) {
-        // One that stays only takes some space.
+        // A bridge that cannot be deleted only takes some space.
         let _ = fs::remove_dir_all(kept_directory(kept));
     }
 }

@@ -42,7 +42,8 @@ impl Description {
         file::replace(&dir.join(signatures_name), self.signatures.as_bytes(), 0o644)
     }
 
-    /// The publishers may have forgotten the file of signatures.
+    /// Fetches a description under these file names. Missing signatures count as empty, since the
+    /// publishers may have forgotten that file.
     fn fetch_as(source: &Source, name: &str, signatures_name: &str) -> Option<Description> {
         Some(Description {
             text: source.text(name, release::FILE_MAX).ok()?,
@@ -54,9 +55,10 @@ impl Description {
 /// Notes what a source serves after the timer has got no signed release from it.
 pub(super) fn keep_unverified(source: &Source) {
     let Some(found) = Description::fetch_as(source, release::FILE, release::SIGNATURES) else {
-        return forget_unverified();
+        forget_unverified();
+        return;
     };
-    // It only serves a better message.
+    // The copy only improves an error message, so a failed write is ignored.
     let _ = found.save_as(Path::new(FETCH_DIR), UNVERIFIED, UNVERIFIED_SIGNATURES);
 }
 

@@ -90,7 +90,7 @@ pub struct EarningCheck {
 }
 
 impl EarningReport {
-    /// `None` among friends.
+    /// `None` on a network among friends, where nobody earns.
     pub(super) fn read(status: &Value) -> Option<EarningReport> {
         let holder = status.get("holder").filter(|holder| holder.is_object())?;
         let reasons = status["reasons"].as_array().map_or(&[][..], Vec::as_slice);
@@ -121,7 +121,8 @@ impl Registration {
 }
 
 impl EarningCheck {
-    /// `None` unless the board has earned lately. One that has not must still get its updates.
+    /// Begins a check from the report `before` the update. `None` unless the board has earned
+    /// lately, since a board that earns nothing must still get its updates.
     pub(super) fn after(before: &EarningReport) -> Option<EarningCheck> {
         let Registration::InForce { height, is_active: true } = before.registration else {
             return None;
@@ -139,10 +140,10 @@ impl EarningCheck {
     pub(super) fn record(&mut self, report: &EarningReport, is_cut_off: bool, every_ms: u64) {
         // A shorter break costs no round: the node sends its heartbeat before or after it.
         let longest_gap_ms = every_ms + self.round_ms / 4;
-        let has_run_on =
+        let has_run_without_break =
             self.seen_at.is_some_and(|seen_at| seen_at.0.abs_diff(report.time.0) <= longest_gap_ms);
         self.seen_at = Some(report.time);
-        if !has_run_on || is_cut_off || report.is_waiting_after_restart {
+        if !has_run_without_break || is_cut_off || report.is_waiting_after_restart {
             self.first_round = self.first_round.max(report.round.saturating_add(1));
         }
 
@@ -169,8 +170,8 @@ impl EarningCheck {
         self.missed_rounds += missed_rounds;
         self.has_earned_by_heartbeat |= earned_rounds > now.blocks.saturating_sub(before.blocks);
 
-        // After a long standstill, that would take off all that it has missed. But then the node
-        // knows whether those were the last rounds.
+        // After a long standstill, the subtraction above would take off all missed rounds. So we
+        // also go by the node's own report that its last two heartbeats have not counted.
         let has_counted_two = now.to + 1 >= self.first_round.saturating_add(MISSED_ROUNDS_MAX);
         let has_missed_two = now.missed_rounds >= before.missed_rounds + MISSED_ROUNDS_MAX;
         if is_unheard && has_counted_two && has_missed_two {

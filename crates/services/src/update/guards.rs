@@ -59,8 +59,8 @@ fn describe_unfinished(dependencies: &str) -> Option<String> {
     ))
 }
 
-/// A dependency of which no alternative is configured, and one is on its way. `states` gives a line
-/// for each architecture for which a package is installed.
+/// Finds a dependency of which no alternative is configured, and one is partly installed. `states`
+/// gives a line for each architecture for which a package is installed.
 fn first_unfinished<'a>(dependencies: &'a str, states: &dyn Fn(&str) -> String) -> Option<&'a str> {
     dependencies.split(',').find_map(|alternatives| {
         let mut names = alternatives

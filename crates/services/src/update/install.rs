@@ -47,8 +47,8 @@ pub(crate) fn recover_state() -> Memory {
     if let Ok(before) = system::version_of(&memory::path(OLD_PACKAGE))
         && memory::path(OLD_PROGRAM).exists()
     {
-        let now = system::installed_version().unwrap_or(before);
-        let mut trial = Trial::new(0, now, before);
+        let installed = system::installed_version().unwrap_or(before);
+        let mut trial = Trial::new(0, installed, before);
         trial.start_rollback("the memory of the update was damaged".to_owned());
         memory.trial = Some(trial);
     }
@@ -66,16 +66,18 @@ pub(super) fn prepare_trial(
     let version = release.version;
 
     let path = package::download(package, source, &memory::path(""))?;
-    let new = memory::path(NEW_PACKAGE);
-    fs::rename(path, &new).map_err(|error| write_failure(&new, &error))?;
+    let new_package = memory::path(NEW_PACKAGE);
+    fs::rename(path, &new_package).map_err(|error| write_failure(&new_package, &error))?;
 
     // These obstacles are on this machine and may pass, so the release is not rejected for them.
-    if let Some(why) = guards::find_unfinished_dependency(&new).or_else(|| guards::ask_apt(&new)) {
+    let refusal =
+        guards::find_unfinished_dependency(&new_package).or_else(|| guards::ask_apt(&new_package));
+    if let Some(why) = refusal {
         return Err(not_installed(version, why));
     }
     // A defect is in the package itself, so the timer must not try it again.
-    let defect =
-        system::find_defect(&new, version).map_err(|error| not_installed(version, error))?;
+    let defect = system::find_defect(&new_package, version)
+        .map_err(|error| not_installed(version, error))?;
     if let Some(why) = defect {
         memory.reject(Rejected { sequence, version, why: why.clone() });
         memory.waiting = None;

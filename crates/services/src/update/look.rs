@@ -4,8 +4,9 @@
 //! node may be broken and need just this update. So the board's state is noted first, as a
 //! [`Baseline`], and each later look is compared with that.
 //!
-//! We may be the version from before, and the status comes from the one on trial. So these must keep
-//! their names in all versions: `version`, `health`, `time`, `uptime_ms`, `round_ms`, `masternode`,
+//! This program may be the old version, while the status comes from the version on trial. So these
+//! fields of the status must keep their names in all versions:
+//! `version`, `health`, `time`, `uptime_ms`, `round_ms`, `masternode`,
 //! `peers.masternodes`, `peers.to_dial`, `seal.index`, `update.since`, `sign_state.vote.index`,
 //! `beats.awaits_vote`, `round`, `holder.shares.week`, the `voting`, `stage` and `height` of
 //! `holder.registration`, and the `code` and `health` of each reason.
@@ -97,7 +98,7 @@ pub struct Voting {
 }
 
 impl Look {
-    /// `None` unless something answers that knows it.
+    /// The uptime of the node or the set-up page. `None` if neither reports one.
     pub(super) fn uptime_ms(&self) -> Option<u64> {
         match self {
             Look::Down | Look::Opening => None,
@@ -156,7 +157,7 @@ impl NodeReport {
             health,
             own_health,
             faults,
-            has_members: status["peers"]["masternodes"].as_u64() > Some(0),
+            has_members: status["peers"]["masternodes"].as_u64().is_some_and(|count| count > 0),
             is_last_member: status["masternode"] == true && status["peers"]["to_dial"] == 0,
             is_outdated,
             coin: CoinReport::read(status),

@@ -10,7 +10,8 @@ use jiff::civil::Date;
 use super::release::{Package, Refusal, Release};
 use super::version::Version;
 
-/// A release counts for half a year, and a bridge for twenty.
+/// A release that is valid for longer than this is taken for a bridge: an ordinary release is valid
+/// for half a year, and a bridge for twenty years.
 const BRIDGE_VALIDITY_MIN: SignedDuration = SignedDuration::from_hours(10 * 365 * 24);
 
 /// The facts about this machine that decide whether it can install a release.
@@ -92,7 +93,7 @@ impl Machine {
         release.packages.iter().find(|package| package.architecture == architecture())
     }
 
-    /// Whether a release is the last one of its address by its date, and we are past it already.
+    /// Whether a release is older than our version, and its distant expiry shows it to be a bridge.
     pub(super) fn has_outlived(&self, release: &Release) -> bool {
         release.version < self.version
             && release.expires.duration_since(self.today) > BRIDGE_VALIDITY_MIN

@@ -23,7 +23,7 @@ const LOCK_FILE: &str = "lock";
 /// The directory of the bridges that are kept.
 pub(super) const BRIDGES_DIR: &str = "bridges";
 const RETIRED_MAX: usize = 32;
-/// Half a day.
+/// The longest pause after a failure, in runs of the timer: half a day.
 const PAUSE_RUNS_MAX: u32 = 48;
 const REPAIR_ADVICE: &str = "`sudo hypernode update apply` repairs it. It may go back to the \
                              version before, or install a new one";
@@ -230,7 +230,7 @@ impl Memory {
         }
     }
 
-    /// The version that waits, and why. One that was installed by hand no longer does.
+    /// The version that waits, and why. `None` during a trial, or if it was installed by hand.
     pub(crate) fn pending(&self, installed: Option<Version>) -> Option<(Version, &str)> {
         if self.trial.is_some() {
             return None;
@@ -262,12 +262,11 @@ pub(crate) fn delete_files_except(kept: &[&str]) {
     let files = std::fs::read_dir(DIRECTORY).into_iter().flatten().flatten();
     for file in files {
         let name = file.file_name();
-        let is_kept = name.as_encoded_bytes().starts_with(FILE.as_bytes())
-            || [LOCK_FILE, update_status::FILE, BRIDGES_DIR]
-                .iter()
-                .chain(kept)
-                .any(|kept| name == *kept);
-        if is_kept {
+        let is_memory = name.as_encoded_bytes().starts_with(FILE.as_bytes());
+        let is_permanent = [LOCK_FILE, update_status::FILE, BRIDGES_DIR]
+            .iter()
+            .any(|permanent| name == *permanent);
+        if is_memory || is_permanent || kept.iter().any(|kept| name == *kept) {
             continue;
         }
 

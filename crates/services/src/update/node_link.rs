@@ -58,7 +58,7 @@ pub(super) fn publish(policy: Option<Policy>, findings: Findings) {
 }
 
 fn describe(memory: &Memory, policy: Option<Policy>, installed: Option<Version>) -> UpdateStatus {
-    let word = policy.map(|policy| match policy {
+    let policy_name = policy.map(|policy| match policy {
         Policy::Off => "off",
         Policy::Auto | Policy::Notify if memory.paused => "paused",
         Policy::Auto => "auto",
@@ -67,11 +67,11 @@ fn describe(memory: &Memory, policy: Option<Policy>, installed: Option<Version>)
     let waiting = memory.pending(installed).map(|(version, why)| WaitingUpdate {
         version: version.to_string(),
         why: why.to_owned(),
-        can_allow: matches!(word, Some("auto" | "notify")),
+        can_allow: matches!(policy_name, Some("auto" | "notify")),
     });
     let rejected = memory.rejected.as_ref().filter(|rejected| Some(rejected.version) > installed);
     UpdateStatus {
-        policy: word.map(str::to_owned),
+        policy: policy_name.map(str::to_owned),
         waiting,
         installing: memory.trial.as_ref().map(|trial| trial.version.to_string()),
         rejected: rejected.map(|rejected| RejectedUpdate {

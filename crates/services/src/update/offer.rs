@@ -26,7 +26,7 @@ impl Offer {
         Offer::complete(Release::read(text, signatures, keys)?, text)
     }
 
-    /// Checks no signatures.
+    /// Parses the description without checking signatures.
     pub(super) fn parse(text: &str) -> Result<Offer, Refusal> {
         Offer::complete(Release::parse(text)?, text)
     }

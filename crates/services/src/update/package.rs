@@ -19,8 +19,8 @@ use super::source::Source;
 /// The code of the failure for a package with a wrong hash.
 const WRONG_PACKAGE: &str = "release_package";
 
-/// Puts a package into a directory, and says where it is. One that is there already is kept;
-/// another file of that name is replaced.
+/// Puts a package into a directory, and returns its path. A file of that name is kept if it has the
+/// right hash, and replaced otherwise.
 pub(crate) fn download(
     package: &Package,
     from: &Source,
@@ -45,7 +45,8 @@ pub(crate) fn download(
         return Ok(path);
     }
 
-    // The kept beginning may be what is wrong, for example after a power cut.
+    // A wrong hash may come from the part that an earlier download has left, for example after a
+    // power cut. So a resumed download gets a second attempt.
     let is_resumed = PartialDownload::of(package, &dir).has_begun();
     match fetch(package, from, &dir) {
         Err(failure) if is_resumed && failure.has_code(WRONG_PACKAGE) => fetch(package, from, &dir),
@@ -108,10 +109,11 @@ pub(super) fn copy_failure(dir: &Path, error: &io::Error) -> CommandError {
 fn is_safe_from_other_users(dir: &Path) -> io::Result<bool> {
     const STICKY: u32 = 0o1000;
     const OTHERS_WRITE: u32 = 0o022;
-    let found = dir.metadata()?;
-    let us = rustix::process::geteuid().as_raw();
-    let is_shared = found.mode() & OTHERS_WRITE != 0 && found.mode() & STICKY == 0;
-    Ok([0, us].contains(&found.uid()) && !is_shared)
+    let metadata = dir.metadata()?;
+    let own_uid = rustix::process::geteuid().as_raw();
+    let has_trusted_owner = metadata.uid() == 0 || metadata.uid() == own_uid;
+    let is_shared = metadata.mode() & OTHERS_WRITE != 0 && metadata.mode() & STICKY == 0;
+    Ok(has_trusted_owner && !is_shared)
 }
 
 /// The hash of the first `size` bytes of a file.

@@ -53,6 +53,6 @@ impl<'a> PartialDownload<'a> {
 
 /// Deletes the partial download in a directory, if there is one.
 pub(super) fn delete(dir: &Path) {
-    // One that stays only takes some space.
+    // A folder that cannot be deleted only takes some space.
     let _ = fs::remove_dir_all(dir.join(PARTIAL_DIR));
 }

@@ -78,7 +78,7 @@ fn reason_outside_window(settings: &Settings) -> Option<String> {
 
 /// Why it is not this node's turn, if so. While a node is not healthy, it is hard to tell whether an
 /// update has harmed it. But perhaps it needs just this update, so it waits only for a day, and then
-/// for its turn in the second.
+/// for its turn during the second day.
 fn reason_not_our_turn(
     release: &Release,
     board: &Board<'_>,
@@ -92,13 +92,16 @@ fn reason_not_our_turn(
         Look::Opening => None,
     };
 
-    let well = node.filter(|node| node.is_well() && node.version == Some(board.installed));
+    let healthy_node = node.filter(|node| node.is_well() && node.version == Some(board.installed));
     let members = if node.is_some() { system::members() } else { None };
-    let (Some(node), Some(members)) = (well, &members) else {
+    let (Some(node), Some(members)) = (healthy_node, &members) else {
         waiting.unwell += 1;
         let message = "the node is not healthy: `hypernode status` says what it lacks";
         let runs = turn::runs_to_wait_unwell(release, members.as_ref());
-        return (waiting.unwell <= runs).then(|| message.to_owned());
+        if waiting.unwell > runs {
+            return None;
+        }
+        return Some(message.to_owned());
     };
 
     waiting.unwell = 0;

@@ -45,21 +45,22 @@ impl PublisherSet {
         other.keys.iter().all(|key| self.keys.iter().any(|own| own.trim() == key.trim()))
     }
 
-    /// The text of some settings with these publishers. All else in it stays, comments too.
+    /// Returns the settings `text` with these publishers in place of its own. Everything else stays,
+    /// comments too. `None` if the result would not be valid settings.
     pub(super) fn put_into(&self, text: &str) -> Option<String> {
         let table = DeTable::parse(text).ok()?;
         let entries =
             table.get_ref().iter().filter(|(name, _)| is_publishers_setting(name.get_ref()));
-        let places =
+        let spans =
             BTreeSet::from_iter(entries.map(|(name, value)| (name.span().start, value.span().end)));
 
-        let first = places.first()?.0;
+        let &(first_start, _) = spans.first()?;
         let mut text = text.to_owned();
-        for (start, end) in places.into_iter().rev() {
+        for (start, end) in spans.into_iter().rev() {
             let end = end + usize::from(text[end..].starts_with('\n'));
             text.replace_range(start..end, "");
         }
-        text.insert_str(first, &toml::to_string(self).ok()?);
+        text.insert_str(first_start, &toml::to_string(self).ok()?);
         Settings::parse(&text).is_ok().then_some(text)
     }
 }

@@ -171,9 +171,9 @@ impl Package {
 
 /// Refuses a release unless more than half of the keys have signed it.
 pub(super) fn check_majority(signed: usize, keys: usize) -> Result<(), Refusal> {
-    let due = keys / 2 + 1;
-    if signed < due {
-        return Err(Refusal::Unsigned { signed, due, keys });
+    let majority = keys / 2 + 1;
+    if signed < majority {
+        return Err(Refusal::Unsigned { signed, due: majority, keys });
     }
     Ok(())
 }
@@ -189,7 +189,8 @@ pub fn signers(text: &str, signatures: &str, keys: &[PublicKey]) -> usize {
 }
 
 fn has_signed(key: &PublicKey, text: &str, signatures: &[Signature]) -> bool {
-    signatures.iter().any(|signature| key.verify(text.as_bytes(), signature, false).is_ok())
+    let allow_legacy = false;
+    signatures.iter().any(|signature| key.verify(text.as_bytes(), signature, allow_legacy).is_ok())
 }
 
 /// A date without a time, such as 2027-03-01.

@@ -98,7 +98,8 @@ impl TryFrom<String> for Window {
         };
 
         // A run of the timer counts by the start of its quarter of an hour.
-        if from.next_multiple_of(15) >= from + (until + DAY_MINUTES - from) % DAY_MINUTES {
+        let length_minutes = (until + DAY_MINUTES - from) % DAY_MINUTES;
+        if from.next_multiple_of(15) >= from + length_minutes {
             return Err(format!(
                 "the window {text:?} would never open: it must contain a full quarter of an hour, such as 02:15"
             ));

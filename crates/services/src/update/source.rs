@@ -157,7 +157,8 @@ fn check_plain_file(metadata: &Metadata) -> io::Result<()> {
     Ok(())
 }
 
-/// apt asks only for the rest of a file that has begun, if that has the date of the server's file.
+/// Downloads `address` into `folder` with apt. If the folder has the beginning of the file, with
+/// the date of the server's file, apt asks only for the rest.
 fn download(address: &str, most: u64, folder: &Path) -> io::Result<File> {
     if !Path::new(APT_HELPER).exists() {
         let message =
@@ -185,18 +186,18 @@ fn download(address: &str, most: u64, folder: &Path) -> io::Result<File> {
 
     let file = open(&folder.join(DOWNLOADED_FILE));
     // apt does not say that a file has reached its limit, and calls it an error of the disk.
-    let is_full = file
+    let has_reached_limit = file
         .as_ref()
         .is_ok_and(|file| file.metadata().is_ok_and(|metadata| metadata.len() >= most));
-    if output.status.success() || is_full {
+    if output.status.success() || has_reached_limit {
         return file;
     }
 
     if output.status.code() == Some(TIMEOUT_EXIT_CODE) {
         return Err(io::Error::other(format!("it did not come in {seconds} seconds")));
     }
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    let error = said.lines().find_map(|line| line.strip_prefix("E: "));
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+    let error = stderr.lines().find_map(|line| line.strip_prefix("E: "));
     Err(io::Error::other(error.unwrap_or("apt could not download it").to_owned()))
 }
 

@@ -164,7 +164,8 @@ pub fn outlook() -> &'static str {
     }
 }
 
-/// Says so if the source has stopped answering, since the copy that was fetched last looks well.
+/// A warning if the source has stopped answering. The release that was fetched last does not show
+/// that, since it may still be valid.
 pub(super) fn stale_source() -> Option<String> {
     let ms = fetched_ms().filter(|ms| *ms > SOURCE_STALE_AFTER_MS)?;
     Some(format!("no release could be fetched from the publishers for {}", words(ms)))

@@ -23,7 +23,8 @@ pub(crate) enum StuckUpdateError {
     UnmarkedBridge,
 }
 
-/// What frees a stuck update. The model in `next/model.rs` does it, and so shows that it works.
+/// What frees a stuck update. The model in `next/model.rs` applies each remedy to show that it
+/// works.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Remedy {
     Unpin,
@@ -85,7 +86,8 @@ impl StuckUpdateError {
 }
 
 impl Remedy {
-    /// It has nothing from the settings or the release, since it also goes to the phone.
+    /// The advice in words. It quotes neither the settings nor the release, since it is also sent to
+    /// the owner's phone.
     pub(super) fn text(self) -> String {
         let file = settings::FILE;
         match self {

@@ -66,12 +66,12 @@ pub(crate) fn find_defect(deb: &Path, version: Version) -> Result<Option<String>
     }
 
     let program = place.join("usr/bin/hypernode");
-    let said = run(with_timeout(QUERY_TIMEOUT_SECONDS, program).args(["version", "--json"]));
-    let said: Value =
-        serde_json::from_slice(said.unwrap_or_default().as_bytes()).unwrap_or_default();
-    let is_right = said["version"] == version.to_string();
-    if !is_right {
-        return Ok(Some(format!("its program says that it is version {}", said["version"])));
+    let output = run(with_timeout(QUERY_TIMEOUT_SECONDS, program).args(["version", "--json"]));
+    let answer: Value =
+        serde_json::from_slice(output.unwrap_or_default().as_bytes()).unwrap_or_default();
+    let has_right_version = answer["version"] == version.to_string();
+    if !has_right_version {
+        return Ok(Some(format!("its program says that it is version {}", answer["version"])));
     }
     Ok(None)
 }
@@ -80,8 +80,8 @@ pub(crate) fn find_defect(deb: &Path, version: Version) -> Result<Option<String>
 pub(crate) fn install(deb: &Path) -> Result<(), ToolError> {
     let mut command = with_timeout(INSTALL_TIMEOUT_SECONDS, "dpkg");
     run(command.args(["--force-confold", "--install"]).arg(deb))?;
-    // The package restarts a node that runs. One that has failed or hangs does not run, but it did
-    // before this update. One that its owner has stopped is inactive, and stays so.
+    // The package restarts only a node that runs. A node that has failed or hangs ran before this
+    // update, so we restart it. A node that its owner has stopped is inactive, and stays so.
     if matches!(unit_property(SERVICE, "ActiveState").as_str(), "failed" | "activating") {
         let _ = run(with_timeout(QUERY_TIMEOUT_SECONDS, "systemctl").args([
             "--no-block",
@@ -160,10 +160,10 @@ pub(super) fn look_closely(every: Duration) -> Look {
 
 /// The version that the installed program reports.
 pub(crate) fn installed_version() -> Option<Version> {
-    let said =
+    let output =
         run(with_timeout(QUERY_TIMEOUT_SECONDS, PROGRAM).args(["version", "--json"])).ok()?;
-    let said: Value = serde_json::from_slice(said.as_bytes()).ok()?;
-    said["version"].as_str()?.parse().ok()
+    let answer: Value = serde_json::from_slice(output.as_bytes()).ok()?;
+    answer["version"].as_str()?.parse().ok()
 }
 
 /// The version of a Debian package.

@@ -218,7 +218,8 @@ impl Trial {
         let expected = Some(self.expected_version());
         let Some(node) = look.node().filter(|node| node.version == expected) else { return };
         if let (Some(check), Some(report)) = (&mut self.earning, &node.earning) {
-            check.record(report, self.needs_others && !node.has_members, every_ms);
+            let is_cut_off = self.needs_others && !node.has_members;
+            check.record(report, is_cut_off, every_ms);
         }
     }
 
@@ -232,7 +233,7 @@ impl Trial {
         if node.version != Some(self.expected_version()) {
             return false;
         }
-        // Such a node follows no blocks, so its other complaints say nothing more.
+        // An outdated node follows no blocks, so its other complaints say nothing more.
         if node.is_outdated {
             return self.was_outdated;
         }
@@ -241,8 +242,8 @@ impl Trial {
             return false;
         }
 
-        // The trial on a coin's network is long, and a neighbour may hold the seals up meanwhile. If
-        // we do, our vote is missing.
+        // The trial on a coin's network is long, and another member may hold the seals up meanwhile.
+        // If this node holds them up, its missing vote shows that.
         let ignores_standstill = self.awaits_vote || self.earning.is_some();
         let health = if ignores_standstill { node.own_health } else { node.health };
         !self.baseline.is_better_than(node, health)
@@ -250,15 +251,15 @@ impl Trial {
 
     fn check_vote(&mut self, voting: Voting, look: &Look, every_ms: u64) -> Option<TrialResult> {
         self.awaits_vote = true;
-        let is_over = has_lasted(self.count, every_ms, VOTE_ROUNDS_MAX, voting.round_ms);
-        let owes_no_vote = look
-            .node()
-            .is_some_and(|node| voting.goes_on_with(node) || (is_over && voting.is_stalled(node)));
+        let is_time_up = has_lasted(self.count, every_ms, VOTE_ROUNDS_MAX, voting.round_ms);
+        let owes_no_vote = look.node().is_some_and(|node| {
+            voting.goes_on_with(node) || (is_time_up && voting.is_stalled(node))
+        });
 
         if owes_no_vote && self.healthy > 0 {
             return self.check_earnings(look, every_ms);
         }
-        if !is_over {
+        if !is_time_up {
             return None;
         }
         if owes_no_vote {
@@ -290,10 +291,10 @@ impl Trial {
             return None;
         }
 
-        let is_over = has_lasted(self.count, every_ms, EARNING_ROUNDS_MAX, check.round_ms);
+        let is_time_up = has_lasted(self.count, every_ms, EARNING_ROUNDS_MAX, check.round_ms);
         match verdict {
             Verdict::Earns => Some(self.pass()),
-            Verdict::Unknown if !is_over => None,
+            Verdict::Unknown if !is_time_up => None,
             _ if self.step == Step::Compare => Some(self.inconclusive()),
             _ => Some(TrialResult::Good),
         }
@@ -337,7 +338,8 @@ impl Trial {
     }
 }
 
-/// Whether so many checks take at least so many rounds. Time without power is in neither.
+/// Whether `checks` checks take at least as long as `rounds` rounds. Time without power does not
+/// count, since no checks are made then.
 fn has_lasted(checks: u32, every_ms: u64, rounds: u64, round_ms: u64) -> bool {
     u64::from(checks).saturating_mul(every_ms) >= rounds.saturating_mul(round_ms)
 }

@@ -86,15 +86,15 @@ pub(super) fn runs_to_wait_unwell(release: &Release, known: Option<&MembersDocum
     TIMER_RUNS_PER_DAY + before * TIMER_RUNS_PER_DAY / count(known.members.iter())
 }
 
-/// What a member knows about the others.
+/// What this member knows about the others.
 struct View {
     others: u32,
-    /// How many of them install the release before it.
+    /// How many of the others install the release before this member.
     before: u32,
-    /// Of how many it knows the version, and how many of those run the release.
+    /// How many of the others have a known version, and how many of those run the release.
     seen: u32,
     running: u32,
-    /// Whether they can seal without it.
+    /// Whether the others can seal without this member.
     have_quorum: bool,
     /// For how many runs of the timer they must have kept the release.
     proof_runs: u32,
@@ -105,13 +105,13 @@ impl View {
         let View { others, before, seen, running, have_quorum, proof_runs } = *self;
         // In a large network we know the versions of some members only. If half of all members come
         // before us, half of those that we know must run it. One is too few to judge by.
-        let due = if seen < others.min(2) { before } else { (before * seen).div_ceil(others) };
-        waiting.ahead = if running >= due { waiting.ahead + 1 } else { 0 };
+        let needed = if seen < others.min(2) { before } else { (before * seen).div_ceil(others) };
+        waiting.ahead = if running >= needed { waiting.ahead + 1 } else { 0 };
         let patience = patience(before, others + 1, release.urgency);
-        if due > 0 && waiting.ahead <= proof_runs && waiting.looks <= patience {
+        if needed > 0 && waiting.ahead <= proof_runs && waiting.looks <= patience {
             let time = words(u64::from(proof_runs) * TIMER_RUN_MS);
             return Some(format!(
-                "{due} of the other members install it first, and run it for {time}; {running} have it now"
+                "{needed} of the other members install it first, and run it for {time}; {running} have it now"
             ));
         }
         if !have_quorum && waiting.looks <= patience + TIMER_RUNS_PER_DAY {
