@@ -70,22 +70,20 @@ impl Finding {
 
 pub fn check_disk_space(path: &Path) -> Finding {
     // A directory that does not exist yet will be on the disk of its nearest ancestor.
-    let there = path.ancestors().find(|path| path.exists()).unwrap_or(Path::new("/"));
-    let free = match gauges::read_free_bytes(there) {
-        Ok(free) => free,
+    let existing = path.ancestors().find(|path| path.exists()).unwrap_or(Path::new("/"));
+    let free_bytes = match gauges::read_free_bytes(existing) {
+        Ok(free_bytes) => free_bytes,
         Err(error) => {
-            let message = format!("{}: {error}", there.display());
+            let message = format!("{}: {error}", existing.display());
             return Finding::warning("disk", message, "look at it with `df`");
         }
     };
-    let message = format!("{} MiB free at {}", free / MIB, there.display());
-    match free {
-        ..DISK_FREE_CRITICAL_BYTES => {
-            Finding::critical("disk", message, "make room: with a full disk the node signs nothing")
-        }
-        DISK_FREE_CRITICAL_BYTES..DISK_FREE_WARNING_BYTES => {
-            Finding::warning("disk", message, "make room soon")
-        }
-        _ => Finding::good("disk", message),
+    let message = format!("{} MiB free at {}", free_bytes / MIB, existing.display());
+    if free_bytes < DISK_FREE_CRITICAL_BYTES {
+        Finding::critical("disk", message, "make room: with a full disk the node signs nothing")
+    } else if free_bytes < DISK_FREE_WARNING_BYTES {
+        Finding::warning("disk", message, "make room soon")
+    } else {
+        Finding::good("disk", message)
     }
 }

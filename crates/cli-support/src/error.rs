@@ -56,11 +56,11 @@ impl CommandError {
 
     /// Adds an error and the causes below it to the message.
     pub fn with_cause(mut self, error: &dyn Error) -> CommandError {
-        let mut next = Some(error);
-        while let Some(error) = next {
+        let mut cause = Some(error);
+        while let Some(error) = cause {
             self.message.push_str(": ");
             self.message.push_str(&one_line(&error.to_string()));
-            next = error.source();
+            cause = error.source();
         }
         self
     }
@@ -143,8 +143,8 @@ impl From<AmbiguousPrefixError> for CommandError {
     }
 }
 
-/// Errors of parsers may span lines; ours are one line each. Text from outside must not control a
-/// terminal.
+/// Joins the lines of a text, since errors of parsers may span several. It also escapes control
+/// characters, since text from outside must not control a terminal.
 fn one_line(text: &str) -> String {
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
     plain(&lines.collect::<Vec<_>>().join(" ")).into_owned()

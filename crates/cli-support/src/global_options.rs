@@ -92,10 +92,13 @@ impl GlobalOptions {
 /// The value of an option that takes a path, and may be given once.
 fn find_path(given: &[(&str, Option<&str>)], option: &str) -> Result<Option<PathBuf>, String> {
     let mut values = given.iter().filter(|(name, _)| *name == option).map(|(_, value)| *value);
-    match (values.next(), values.next()) {
-        (_, Some(_)) => Err(format!("{option}: duplicate values provided")),
-        (Some(None), _) => Err(format!("no value provided for option '{option}'")),
-        (value, None) => Ok(value.flatten().map(PathBuf::from)),
+    let Some(value) = values.next() else { return Ok(None) };
+    if values.next().is_some() {
+        return Err(format!("{option}: duplicate values provided"));
+    }
+    match value {
+        Some(path) => Ok(Some(PathBuf::from(path))),
+        None => Err(format!("no value provided for option '{option}'")),
     }
 }
 

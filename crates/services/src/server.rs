@@ -60,7 +60,7 @@ pub struct ServerOptions {
     pub contact: Option<Contact>,
 }
 
-/// A server that nothing on this machine stands against.
+/// A server whose plan has passed all checks on this machine.
 pub struct Server {
     network: Network,
     options: ServerOptions,
@@ -281,7 +281,8 @@ fn read_contact() -> Option<Contact> {
     SettingsFile::in_dir(&settings.data_dir).read().ok()?.contact
 }
 
-/// False if the package names no publishers, as one that the maintainer has built may not.
+/// Switches updates on. Returns false if the package names no publishers, which can happen with a
+/// package that the maintainer has built.
 fn enable_updates() -> Result<bool, CommandError> {
     match update::enable::run() {
         Ok(publishers) => {

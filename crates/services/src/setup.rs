@@ -122,7 +122,8 @@ impl SetupPage {
 
         let routes = SetupRoutes::new(self);
         let server = Server::new(&self.port, dir, &routes);
-        print_stderr(format_args!("there is no node yet: set it up at {}", self.admit_owner()?));
+        let url = self.admit_owner()?;
+        print_stderr(format_args!("there is no node yet: set it up at {url}"));
 
         let made = async {
             match maker {
@@ -175,7 +176,8 @@ fn listen_failure(at: Endpoint, error: &io::Error) -> CommandError {
         .action(how_to_change_address())
 }
 
-/// The variable overrides `--http`, and the container's command takes no options.
+/// The advice for an address that cannot be used. `HYPERNODE_HTTP` overrides `--http`, and the
+/// container's command takes no options, so in those cases it names the variable.
 fn how_to_change_address() -> &'static str {
     if container::is_inside() || non_empty_env_var("HYPERNODE_HTTP").is_some() {
         "choose another address with the variable HYPERNODE_HTTP, such as home:8069"

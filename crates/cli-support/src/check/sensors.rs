@@ -38,12 +38,10 @@ pub fn check(sys: &Path) -> Vec<Finding> {
 fn check_temperature(sys: &Path) -> Option<Finding> {
     let hottest = gauges::read_millidegrees(sys)?;
     let message = format!("{} °C", hottest / 1000);
-    Some(match hottest {
-        HOT_MILLIDEGREES.. => {
-            Finding::warning("temperature", message, "cool the board: it is slowed down")
-        }
-        _ => Finding::good("temperature", message),
-    })
+    if hottest >= HOT_MILLIDEGREES {
+        return Some(Finding::warning("temperature", message, "cool the board: it is slowed down"));
+    }
+    Some(Finding::good("temperature", message))
 }
 
 fn describe_voltage(voltage: Voltage) -> Finding {

@@ -24,7 +24,8 @@ use crate::exit::Exit;
 use crate::text::output::Output;
 
 const BAD_REQUEST: u16 = 400;
-const DENIED_STATUSES: [u16; 2] = [401, 403];
+const UNAUTHORIZED: u16 = 401;
+const FORBIDDEN: u16 = 403;
 /// A node whose event is so late counts as hanging.
 const EVENT_DELAY_MAX: Duration = Duration::from_secs(4);
 /// The environment variable with the token for `--api http://…`.
@@ -296,7 +297,8 @@ pub fn parse_remote(
     };
     let (scheme, host) = address.split_once("://").unwrap_or_default();
     if !scheme.eq_ignore_ascii_case("http") {
-        return Err(CommandError::usage(format!("{option} takes {}http://HOST:PORT", if option == "--api" { "a socket or " } else { "" }))
+        let alternative = if option == "--api" { "a socket or " } else { "" };
+        return Err(CommandError::usage(format!("{option} takes {alternative}http://HOST:PORT"))
             .action("commands speak no TLS: reach the port through a tunnel, such as `ssh -L 8080:127.0.0.1:8080`"));
     }
     let host = host.trim_end_matches('/').trim_end_matches("/v1").to_owned();
@@ -328,7 +330,8 @@ fn answer_text(answer: Answer) -> Result<String, CommandError> {
 
 /// Parses the JSON text of a node's answer.
 pub fn parse<T: DeserializeOwned>(text: &str) -> Result<T, CommandError> {
-    // Others read the same types from bytes, and each kind of input has its own copy of the code.
+    // Other code parses the same types from bytes, and `from_str` would add a second copy of each
+    // parser to the program.
     serde_json::from_slice(text.as_bytes())
         .map_err(|error| malformed_answer_failure().with_cause(&error))
 }
@@ -347,10 +350,10 @@ fn failure_from_answer(answer: &Answer) -> CommandError {
                 // The request was built from the user's arguments, so a bad request is a usage
                 // error.
                 _ if answer.status == BAD_REQUEST => Exit::Usage,
-                _ if DENIED_STATUSES.contains(&answer.status) => Exit::Permission,
+                _ if matches!(answer.status, UNAUTHORIZED | FORBIDDEN) => Exit::Permission,
                 _ => Exit::Failed,
             };
-            let action = if answer.status == DENIED_STATUSES[0] {
+            let action = if answer.status == UNAUTHORIZED {
                 Some(format!(
                     "make one with `hypernode token new NAME` on the node's machine, and set {TOKEN_ENV_VAR} to it"
                 ))

@@ -71,7 +71,7 @@ impl ColdKeyFile {
         ColdKeyFile::parse(text).or_else(|_| ColdKeyFile::parse(&repair_pasted(text)))
     }
 
-    /// An error names the line, but nothing that is in it.
+    /// Parses the text as it is. An error gives the number of a line, but never its contents.
     fn parse(text: &str) -> Result<ColdKeyFile, String> {
         toml_size::check(text).map_err(|error| error.to_string())?;
         let line = |at: usize| toml_error::line_of(text, at);

@@ -276,7 +276,8 @@ fn choose_file(named: Option<&Path>, installed: &Path, here: &Path) -> Option<Pa
         // If we lack permission to check, assume that the file exists. Reading it then reports the
         // error.
         None if installed.try_exists().unwrap_or(true) => Some(installed.to_owned()),
-        None => is_trusted(here, rustix::process::geteuid().as_raw()).then(|| here.to_owned()),
+        None if is_trusted(here, rustix::process::geteuid().as_raw()) => Some(here.to_owned()),
+        None => None,
     }
 }
 

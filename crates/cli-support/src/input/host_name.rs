@@ -1,4 +1,4 @@
-//! The names of members, as people type them, and that of this machine if they type none.
+//! Parses the name that somebody has typed for a member, or derives one from the host name.
 
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::{NAME_MAX, Name};
@@ -10,7 +10,7 @@ pub fn parse_name(text: &str) -> Result<Name, String> {
     let text = text.trim().to_lowercase();
     Name::parse(&text).map_err(|error| {
         let odd = text.chars().find(|letter| !letter.is_ascii_alphanumeric() && *letter != '-');
-        let spelt = [
+        let replacements = [
             ("ä", "ae"),
             ("ö", "oe"),
             ("ü", "ue"),
@@ -19,7 +19,8 @@ pub fn parse_name(text: &str) -> Result<Name, String> {
             ("_", "-"),
             (".", "-"),
         ];
-        let spelt = spelt.iter().fold(text.clone(), |text, (from, to)| text.replace(from, to));
+        let spelt =
+            replacements.iter().fold(text.clone(), |text, (from, to)| text.replace(from, to));
         match (odd, Name::parse(&spelt)) {
             (Some(odd), Ok(name)) => {
                 format!("a name cannot have {odd:?}, only a to z, digits and dashes: write {name}")

@@ -42,9 +42,8 @@ pub fn read(path: &Path) -> Result<String, CommandError> {
 
 /// The text of a network file with a checkpoint added, unless the file has it.
 pub fn with_checkpoint(path: &Path, listing: &ListingDocument) -> Result<String, CommandError> {
-    if load_file(path)?.listed(listing.index).map(|listed| listed.checkpoint.id())
-        == Some(listing.id)
-    {
+    let listed_id = load_file(path)?.listed(listing.index).map(|listed| listed.checkpoint.id());
+    if listed_id == Some(listing.id) {
         return read(path);
     }
     let text = format!("{}\n\n{}", read(path)?.trim_end(), listing.toml);
@@ -60,10 +59,9 @@ pub fn with_checkpoint(path: &Path, listing: &ListingDocument) -> Result<String,
 pub fn parse(text: &str) -> Result<Network, NetworkError> {
     Network::parse(text).map_err(|error| match error {
         NetworkError::Syntax { line, why } => {
-            let why = match why
-                .strip_prefix("unknown field `")
-                .and_then(|rest| rest.split('`').next())
-            {
+            let unknown_key =
+                why.strip_prefix("unknown field `").and_then(|rest| rest.split('`').next());
+            let why = match unknown_key {
                 Some("revision") => "the key \"revision\" belongs in the table [rules]".to_owned(),
                 Some(key @ ("peers" | "readers" | "restart_keys")) if !why.contains("`origin`") => {
                     format!("the key {key:?} belongs at the top of the file, above all tables")

@@ -73,7 +73,7 @@ fn with_peer_at<T>(
     let executor = Rc::new(LocalExecutor::new());
     let with_peer = async {
         let mut tcp = Tcp::new(&executor, network_id, &MemoryClass::Small32.bounds());
-        let late = async {
+        let time_limit = async {
             Timer::after(TIMEOUT).await;
             Err(unreachable_failure(name, "it did not answer in time", RETRY_ADVICE))
         };
@@ -81,9 +81,9 @@ fn with_peer_at<T>(
             let mut client = exchange_hello(&mut tcp, network_id, name, endpoint).await?;
             talk(&mut client).await
         };
-        let said = conversation.or(late).await;
+        let result = conversation.or(time_limit).await;
         tcp.finish().await;
-        said
+        result
     };
     smol::block_on(executor.run(with_peer))
 }

@@ -39,15 +39,15 @@ pub fn mark(
 ) -> Result<SignStateFile, CommandError> {
     let dir = &config.sign_dir;
     let id = config.network.id();
-    let mut guard = match SignStateFile::open(dir, id, key) {
+    let opened = match SignStateFile::open(dir, id, key) {
         Err(SignStateError::Damaged { .. }) => {
             let aside = SignStateFile::put_aside(dir).map_err(sign_state_failure)?;
             print_stderr(format_args!("the damaged file is now {}", aside.display()));
             SignStateFile::open(dir, id, key)
         }
         opened => opened,
-    }
-    .map_err(sign_state_failure)?;
+    };
+    let mut guard = opened.map_err(sign_state_failure)?;
     let state = SignState { protection, ..guard.state().waiting() };
     guard.record(SignRecord::Correction(state)).map_err(sign_state_failure)?;
     Ok(guard)

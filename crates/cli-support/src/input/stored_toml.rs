@@ -40,8 +40,8 @@ pub fn read(path: &Path, most: u64, what: &str) -> Result<String, CommandError> 
             "is no plain text in UTF-8, but a formatted document or something else".to_owned(),
         ));
     }
-    if let Some((is, action)) = python_node::recognise(&text) {
-        return Err(refused(is.to_owned()).action(action));
+    if let Some((why, action)) = python_node::recognise(&text) {
+        return Err(refused(why.to_owned()).action(action));
     }
     toml_size::check(&text).map_err(|error| {
         refused(format!("is wrong: {error}")).action("look at its name: this is something else")

@@ -70,7 +70,8 @@ impl Table {
             let mut line = String::new();
             for &column in &shown {
                 if !line.is_empty() && width(&line) + widths[column] > room {
-                    lines.push(std::mem::replace(&mut line, "  ".to_owned()));
+                    lines.push(line);
+                    line = "  ".to_owned();
                 }
                 let cell = row[column].as_str();
                 let gap = " ".repeat(widths[column] - width(cell));

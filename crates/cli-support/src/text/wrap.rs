@@ -39,9 +39,10 @@ fn wrap_line(line: &str, columns: usize) -> String {
         if is_first_line && gap > 1 {
             indent = if start <= columns / 2 { start } else { 2 };
         }
-        // A break does not help what is too long for any line, and has only a label before it.
-        let stays = used == 0 || length > columns && start == indent;
-        if start + length <= columns || stays {
+        // A break does not help a piece that is too long for any line, and has only a label before
+        // it.
+        let is_break_useless = used == 0 || (length > columns && start == indent);
+        if start + length <= columns || is_break_useless {
             text.extend([&" ".repeat(gap), piece]);
             used = start + length;
         } else {

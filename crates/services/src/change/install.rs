@@ -85,7 +85,8 @@ pub fn all(layers: &Layers) -> Result<Installed, CommandError> {
         Err(failure) => give_up(&next, failure.action("make the change again")),
         Ok(Some(Plan::SignAgain)) => sign_again(layers, &next),
         Ok(Some(Plan::KeepConfiguration)) => {
-            // This plan alone goes even after an `Err`, since the page can offer it again.
+            // Unlike other plans, this one is deleted after a failure too, since the page can offer it
+            // again.
             let kept = keep_configuration(layers);
             let cleared = next.clear();
             kept?;
@@ -226,17 +227,17 @@ fn new_configuration(
     network_file::load_file(&next.join(NETWORK_FILE))?;
     let network = network_file::read(&next.join(NETWORK_FILE))?;
     // A network file in another place may serve other nodes too, so a new network gets its own.
-    let beside = config.with_file_name(NETWORK_FILE);
+    let file_beside_config = config.with_file_name(NETWORK_FILE);
     if plan == Plan::ReplaceNetworkFile {
-        return Ok(vec![(layers.network_file().unwrap_or(beside), network)]);
+        return Ok(vec![(layers.network_file().unwrap_or(file_beside_config), network)]);
     }
 
     let key = read_new_key(next)?;
-    let made = Raw::read(&next.join(CONFIG_FILE_NAME))?;
-    let peers = made.get(SettingKey::Peers).and_then(|setting| parse_peers(&setting.text).ok());
+    let prepared = Raw::read(&next.join(CONFIG_FILE_NAME))?;
+    let peers = prepared.get(SettingKey::Peers).and_then(|setting| parse_peers(&setting.text).ok());
     let old_text = stored_toml::read(&config, TEXT_BYTES_MAX, "configuration")?;
     let text = with_new_network(&old_text, &peers.unwrap_or_default());
-    Ok(vec![(layers.key(), key), (beside, network), (config, text)])
+    Ok(vec![(layers.key(), key), (file_beside_config, network), (config, text)])
 }
 
 fn read_new_key(next: &NextFolder) -> Result<String, CommandError> {
@@ -327,7 +328,8 @@ fn replace_data(layers: &Layers, next: &NextFolder, number: u32) -> Result<(), C
         let settings = default_unless_shortage(SettingsFile::in_dir(dir).read());
         settings.map_err(|error| read_failure(dir, &error))
     });
-    let written = SettingsFile::in_dir(&data_dir).write(&old?.for_new_network(chosen?));
+    let merged = old?.for_new_network(chosen?);
+    let written = SettingsFile::in_dir(&data_dir).write(&merged);
     written.map_err(|error| file::write_failure(&data_dir, &error))
 }
 

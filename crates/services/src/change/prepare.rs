@@ -122,8 +122,8 @@ impl ChangeFiles for Preparer {
     }
 
     fn backup_opener(&self) -> BackupOpener {
-        |order| {
-            let (summary, setup_request) = parse::<RestoreRequest>(order)?.open()?;
+        |request| {
+            let (summary, setup_request) = parse::<RestoreRequest>(request)?.open()?;
             Ok((serde_json::json!(summary), serde_json::json!(setup_request)))
         }
     }

@@ -95,10 +95,8 @@ pub(crate) fn begin_wait(layers: &Layers, has_kept_chain: bool) -> Result<(), Co
         // A wait from before, such as that of a restored backup, is not shortened.
         pending.has_kept_chain =
             has_kept_chain && (pending.wait.is_none() || pending.has_kept_chain);
-        pending.wait = Some(RestoredKey::new(
-            pending.wait.as_ref().map_or(SealIndex::GENESIS, |wait| wait.seal),
-            None,
-        ));
+        let seal = pending.wait.as_ref().map_or(SealIndex::GENESIS, |wait| wait.seal);
+        pending.wait = Some(RestoredKey::new(seal, None));
     })
 }
 
@@ -190,10 +188,10 @@ pub(crate) fn plan_keeping_configuration(layers: &Layers) -> Result<(), CommandE
 fn begin(layers: &Layers, damaged: &[(&Path, &str)]) -> Result<NextFolder, CommandError> {
     // A repair that does not last is tried each minute, and must not fill the disk with copies.
     let newest = old_folder(&layers.sign_state_dir(), free_number(layers) - 1);
-    let new = Vec::from_iter(
+    let uncopied = Vec::from_iter(
         damaged.iter().copied().filter(|(path, name)| !has_copy(path, &newest.join(name))),
     );
-    keep(layers, &new)?;
+    keep(layers, &uncopied)?;
 
     let next = NextFolder::in_dir(&layers.sign_state_dir());
     next.clear()?;

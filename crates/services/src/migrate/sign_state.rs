@@ -138,9 +138,11 @@ impl OldSignState {
             | Standing::Waiting => None,
         };
         let protection = reason.map_or(ProtectionState::New, ProtectionState::Unproven);
-        let here = File::open(&path).and_then(|file| Identity::of(&file));
-        let is_copy =
-            matches!((here, born), (Ok(Identity::Born(here)), Some(born)) if here != born);
+        let identity = File::open(&path).and_then(|file| Identity::of(&file));
+        let is_copy = match (identity, born) {
+            (Ok(Identity::Born(file_born)), Some(recorded_born)) => file_born != recorded_born,
+            _ => false,
+        };
         Ok(Some(OldSignState { path, format, key, protection, is_copy, _lock: lock }))
     }
 

@@ -61,11 +61,11 @@ impl CoinNode {
             command.arg("--cookie").arg(cookie);
         }
 
-        let done = command.current_dir("/").stdin(Stdio::null()).output();
-        let done = done.map_err(|error| self.failure(&format!("runuser: {error}")))?;
-        serde_json::from_slice(&done.stdout).map_err(|_| {
-            let said = String::from_utf8_lossy(&done.stderr);
-            self.failure(said.trim().trim_start_matches("error: "))
+        let output = command.current_dir("/").stdin(Stdio::null()).output();
+        let output = output.map_err(|error| self.failure(&format!("runuser: {error}")))?;
+        serde_json::from_slice(&output.stdout).map_err(|_| {
+            let stderr = String::from_utf8_lossy(&output.stderr);
+            self.failure(stderr.trim().trim_start_matches("error: "))
         })
     }
 

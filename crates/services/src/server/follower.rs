@@ -57,7 +57,8 @@ pub(super) fn start(network: &Network, coin_node: &CoinNode) -> Result<(), Comma
     let options =
         format!("OPTIONS=--network {line} --rpc {} --cookie {}\n", found.rpc, found.cookie);
     file::replace(Path::new(OPTIONS_FILE), options.as_bytes(), 0o644)?;
-    if write_allowed_addresses(Path::new(ADDRESSES_FILE), &found.addresses)? {
+    let needs_reload = write_allowed_addresses(Path::new(ADDRESSES_FILE), &found.addresses)?;
+    if needs_reload {
         systemctl::run(&["daemon-reload"])?;
     }
 
@@ -87,7 +88,7 @@ fn write_allowed_addresses(drop_in: &Path, addresses: &[IpAddr]) -> Result<bool,
     Ok(true)
 }
 
-/// The services of two users would take the ledger's directory from each other.
+/// Disables the followers of other users, which would take the ledger's directory from this one.
 fn disable_all_but(unit: &str) -> Result<(), CommandError> {
     let entries = std::fs::read_dir(ENABLED_UNITS).into_iter().flatten().flatten();
     entries
@@ -109,8 +110,8 @@ fn wait_for_block(network: &Network, unit: &str, wanted: u64) -> Result<(), Comm
         progress.show(format_args!("the ledger has block {height} of {wanted} "));
 
         if systemctl::has_failed(unit) || idle_polls == POLLS_WITHOUT_BLOCK_MAX {
-            let said = systemctl::last_logged(NAME);
-            let message = format!("{unit} does not write the ledger: {said}");
+            let log_line = systemctl::last_logged(NAME);
+            let message = format!("{unit} does not write the ledger: {log_line}");
             return Err(CommandError::new(Exit::Failed, "follower", message).action(format!(
                 "`journalctl -t {NAME}` has more; correct that, and run this again"
             )));

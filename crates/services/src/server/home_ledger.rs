@@ -11,7 +11,7 @@ use hypernode_node::disk::directory;
 use super::systemctl;
 
 const DROP_IN: &str = "/etc/systemd/system/hypernode.service.d/ledger.conf";
-/// The unit hides these.
+/// The node's systemd unit hides these directories from it.
 const HOMES: [&str; 2] = ["/home", "/root"];
 
 /// Shows the service the ledger's folder, under its real path and read-only. The file alone would

@@ -7,8 +7,8 @@ use hypernode_cli_support::exit::Exit;
 
 pub(super) fn run(arguments: &[&str]) -> Result<(), CommandError> {
     let why = match Command::new("systemctl").arg("--quiet").args(arguments).output() {
-        Ok(done) if done.status.success() => return Ok(()),
-        Ok(done) => String::from_utf8_lossy(&done.stderr).trim().to_owned(),
+        Ok(output) if output.status.success() => return Ok(()),
+        Ok(output) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
         Err(error) => error.to_string(),
     };
     let message = format!("`systemctl {}` has failed: {why}", arguments.join(" "));
@@ -27,11 +27,13 @@ pub(super) fn has_failed(unit: &str) -> bool {
 
 /// The newest line that a service has logged under this name. It is empty if there is none.
 pub(super) fn last_logged(identifier: &str) -> String {
-    let done = Command::new("journalctl")
+    let output = Command::new("journalctl")
         .args(["--quiet", "--output=cat", "--lines=1", "--identifier", identifier])
         .stdin(Stdio::null())
         .output();
-    done.map(|done| String::from_utf8_lossy(&done.stdout).trim().to_owned()).unwrap_or_default()
+    output
+        .map(|output| String::from_utf8_lossy(&output.stdout).trim().to_owned())
+        .unwrap_or_default()
 }
 
 /// Fails unless systemd reads this text back as one word, in a unit and in a file of variables.

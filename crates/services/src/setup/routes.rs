@@ -67,7 +67,8 @@ impl Routes for SetupRoutes<'_> {
             ("/setup", &Method::GET | &Method::HEAD) => Ok(self.state(server.is_owner(head)?)),
             ("/setup", &Method::POST) => {
                 self.leave(server.read_order(head, body).await?)?;
-                Ok(self.state(true))
+                let is_owner = true;
+                Ok(self.state(is_owner))
             }
             ("/setup/preview", &Method::POST) => preview(&server.read_order(head, body).await?),
             ("/setup/restore", &Method::POST) => {
@@ -80,7 +81,8 @@ impl Routes for SetupRoutes<'_> {
                 };
                 setup_request.has_other_password = server.check_password(&password).await.is_err();
                 self.leave(setup_request)?;
-                Ok(self.state(true))
+                let is_owner = true;
+                Ok(self.state(is_owner))
             }
             _ => {
                 let status = StatusCode::SERVICE_UNAVAILABLE;

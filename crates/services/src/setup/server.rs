@@ -77,7 +77,7 @@ impl<'a, R: Routes> Server<'a, R> {
     ) -> T {
         let executor = Rc::new(LocalExecutor::new());
         let connections = Connections::default();
-        let next = async || {
+        let accept_next = async || {
             let (stream, client) = listener.accept().await?;
             Ok(((stream, client.ip()), api::client_id(client.ip())))
         };
@@ -85,7 +85,8 @@ impl<'a, R: Routes> Server<'a, R> {
         let weak = Rc::downgrade(&executor);
         let accepting = async {
             loop {
-                let Err(error) = connections.accept(&weak, CONNECTIONS_MAX, &next, serve).await;
+                let Err(error) =
+                    connections.accept(&weak, CONNECTIONS_MAX, &accept_next, serve).await;
                 print_stderr(format_args!("the page cannot accept a connection: {error}"));
                 Timer::after(TICK_INTERVAL).await;
             }
@@ -160,11 +161,11 @@ impl<'a, R: Routes> Server<'a, R> {
             return Ok(exchange::file_response(StatusCode::SERVICE_UNAVAILABLE, file));
         }
 
-        match (head.uri.path(), head.method == Method::POST) {
-            ("/login", false) if is_get => {
+        match head.uri.path() {
+            "/login" if is_get => {
                 Ok(json("hypernode.login/1", &self.login.state(visitor, self.clock.now().mono)?))
             }
-            (path @ ("/login" | "/claim"), true) => {
+            path @ ("/login" | "/claim") if head.method == Method::POST => {
                 let PasswordRequest { password } = read_json(&head, body, BODY_BYTES_MAX).await?;
                 let session = if path == "/claim" {
                     let session = self.login.claim(visitor, &password).await?;

@@ -125,9 +125,9 @@ impl Raw {
                 });
             }
         }
-        for (at, _) in
-            (1..).zip(text.lines()).filter(|(_, line)| stored_toml::has_control_escape(line))
-        {
+        let lines_with_escapes =
+            (1..).zip(text.lines()).filter(|(_, line)| stored_toml::has_control_escape(line));
+        for (at, _) in lines_with_escapes {
             let source = Source::Line(path.to_owned(), at);
             faults
                 .entry(at)

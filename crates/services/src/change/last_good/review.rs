@@ -2,8 +2,8 @@
 //!
 //! A file that has vanished or lost its end may be an owner's edit, or damage. Damage must neither end
 //! the alerts nor delete old blocks, so each lost setting keeps its last value until the owner has
-//! chosen. Neither may let anybody in, so a setting that guards the node has the stricter of its two
-//! values.
+//! chosen. Neither an edit nor damage may let anybody in, so a setting that guards the node has the
+//! stricter of its two values.
 //!
 //! The page's address is no such guard, since the owner chooses on that page. It keeps its last
 //! value, which lets in just those who could come before. Only a line that somebody has written
@@ -336,7 +336,11 @@ fn text_of(raw: &Raw, key: SettingKey) -> Option<&str> {
 fn differing(keys: &[SettingKey], one: &Layers, other: &Layers) -> Vec<SettingKey> {
     keys.iter()
         .copied()
-        .filter(|key| one.text_and_source(*key).0 != other.text_and_source(*key).0)
+.filter(|key| {
+let (one_text, _) = one.text_and_source(*key);
+let (other_text, _) = other.text_and_source(*key);
+one_text != other_text
+})
         .collect()
 }
 
@@ -359,7 +363,8 @@ fn restrict(mut layers: Layers, other: &Layers) -> Layers {
     layers
 }
 
-fn reach_of(endpoint: Option<Endpoint>) -> u8 {
+/// How widely an endpoint can be reached, from 0 for no endpoint to 3 for all of this machine's
+/// addresses.
     match endpoint {
         None => 0,
         Some(at) if at.ip.is_loopback() => 1,
