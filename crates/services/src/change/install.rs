@@ -85,8 +85,8 @@ pub fn all(layers: &Layers) -> Result<Installed, CommandError> {
         Err(failure) => give_up(&next, failure.action("make the change again")),
         Ok(Some(Plan::SignAgain)) => sign_again(layers, &next),
         Ok(Some(Plan::KeepConfiguration)) => {
-            // Unlike other plans, this one is deleted after a failure too, since the page can offer it
-            // again.
+            // Unlike other plans, this one is deleted after a failure too, since the page can offer
+            // it again.
             let kept = keep_configuration(layers);
             let cleared = next.clear();
             kept?;

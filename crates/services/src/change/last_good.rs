@@ -1,10 +1,10 @@
 //! A copy of the configuration and the network file, from the last start at which they were valid.
 //!
 //! People edit these files, so they can carry no checksum. But an editor changes a file's time, and
-//! a bad card does not. So the copy records the inode, size and time of each file. If a file's bytes
-//! have changed while its inode and time have not, it is damaged. A file with another time may be
-//! edited or damaged, even if it is full of zeros, and then the owner chooses. `review.rs` says what
-//! is in force meanwhile.
+//! a bad card does not. So the copy records the inode, size and time of each file. If a file's
+//! bytes have changed while its inode and time have not, it is damaged. A file with another time
+//! may be edited or damaged, even if it is full of zeros, and then the owner chooses. `review.rs`
+//! says what is in force meanwhile.
 //!
 //! The copy lies beside the configuration. The package's node cannot write there, so it cannot use
 //! a repair to change what root's commands obey. `hypernode-change.service` makes the copy for it.

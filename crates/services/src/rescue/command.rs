@@ -44,11 +44,8 @@ impl<'a> StoppedNode<'a> {
         }
 
         let board = Board::for_command(config, review)?;
-        let on_page = board
-            .mark
-            .read()
-            .question
-            .and_then(|json| json_file::parse(json.to_string().as_bytes()));
+        let mark = board.mark.read();
+        let on_page = mark.question.and_then(|json| json_file::parse(json.to_string().as_bytes()));
         let question = match on_page {
             Some(question) => Some(question),
             None => find_trouble(&board)?.map(|trouble| board.question(trouble)),

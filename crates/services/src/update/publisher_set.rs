@@ -45,8 +45,8 @@ impl PublisherSet {
         other.keys.iter().all(|key| self.keys.iter().any(|own| own.trim() == key.trim()))
     }
 
-    /// Returns the settings `text` with these publishers in place of its own. Everything else stays,
-    /// comments too. `None` if the result would not be valid settings.
+    /// Returns the settings `text` with these publishers in place of its own. Everything else
+    /// stays, comments too. `None` if the result would not be valid settings.
     pub(super) fn put_into(&self, text: &str) -> Option<String> {
         let table = DeTable::parse(text).ok()?;
         let entries =

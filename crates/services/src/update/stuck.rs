@@ -86,8 +86,8 @@ impl StuckUpdateError {
 }
 
 impl Remedy {
-    /// The advice in words. It quotes neither the settings nor the release, since it is also sent to
-    /// the owner's phone.
+    /// The advice in words. It quotes neither the settings nor the release, since it is also sent
+    /// to the owner's phone.
     pub(super) fn text(self) -> String {
         let file = settings::FILE;
         match self {

@@ -242,8 +242,8 @@ impl Trial {
             return false;
         }
 
-        // The trial on a coin's network is long, and another member may hold the seals up meanwhile.
-        // If this node holds them up, its missing vote shows that.
+        // The trial on a coin's network is long, and another member may hold the seals up
+        // meanwhile. If this node holds them up, its missing vote shows that.
         let ignores_standstill = self.awaits_vote || self.earning.is_some();
         let health = if ignores_standstill { node.own_health } else { node.health };
         !self.baseline.is_better_than(node, health)

@@ -336,11 +336,11 @@ fn text_of(raw: &Raw, key: SettingKey) -> Option<&str> {
 fn differing(keys: &[SettingKey], one: &Layers, other: &Layers) -> Vec<SettingKey> {
     keys.iter()
         .copied()
-.filter(|key| {
-let (one_text, _) = one.text_and_source(*key);
-let (other_text, _) = other.text_and_source(*key);
-one_text != other_text
-})
+        .filter(|key| {
+            let (one_text, _) = one.text_and_source(*key);
+            let (other_text, _) = other.text_and_source(*key);
+            one_text != other_text
+        })
         .collect()
 }
 
@@ -365,6 +365,7 @@ fn restrict(mut layers: Layers, other: &Layers) -> Layers {
 
 /// How widely an endpoint can be reached, from 0 for no endpoint to 3 for all of this machine's
 /// addresses.
+fn reach_of(endpoint: Option<Endpoint>) -> u8 {
     match endpoint {
         None => 0,
         Some(at) if at.ip.is_loopback() => 1,
