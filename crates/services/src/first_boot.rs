@@ -17,9 +17,9 @@
 //!    corrected, and `hypernode-board.txt` beside the file says what is wrong.
 //!
 //! The board is not online yet. So the section `[hypernode]` is saved, and `first-boot --join` uses
-//! it later (`join`). Without that section the board waits on its setup page, whose `setup_request` comes to
-//! the same command through `setup_files`. The file of a public network may also lie on the card
-//! (`card_network`).
+//! it later (`join`). Without that section the board waits on its setup page. The page's request
+//! (`setup_request`) reaches `first-boot --join` through files (`setup_files`). The file of a
+//! public network may also lie on the card (`card_network`).
 //!
 //! This is part of the program so that it is tested like the rest. cloud-init would add 46
 //! packages, `NetworkManager` 29, and Raspberry Pi OS serves only one maker.
@@ -108,7 +108,8 @@ fn below_root(root: &Path, path: &str) -> PathBuf {
     root.join(path.trim_start_matches('/'))
 }
 
-/// Lets the first visitor set the page's password, unless this data directory has had its hour.
+/// Gives the first visitor an hour to set the page's password, unless this data directory has a
+/// login file already.
 pub(crate) fn open_first_claim(data_dir: &Path) -> Result<(), CommandError> {
     let logins = LoginFile::in_dir(data_dir);
     if logins.exists() {
@@ -274,8 +275,8 @@ impl Preseed {
         let failed = |error: io::Error| {
             file::io_failure("file", format!("{} cannot be deleted", self.file.display()), &error)
         };
-        let mut before = OpenOptions::new().write(true).open(&self.file).map_err(failed)?;
-        let length = before.metadata().map_err(failed)?.len();
+        let mut old_file = OpenOptions::new().write(true).open(&self.file).map_err(failed)?;
+        let length = old_file.metadata().map_err(failed)?.len();
         if sections.is_empty() {
             std::fs::remove_file(&self.file).map_err(failed)?;
         } else {
@@ -285,7 +286,7 @@ impl Preseed {
         }
         // A deleted file stays readable on the card until something else takes its place.
         let zeros = vec![0; usize::try_from(length).unwrap_or_default()];
-        before.write_all(&zeros).and_then(|()| before.sync_all()).map_err(failed)
+        old_file.write_all(&zeros).and_then(|()| old_file.sync_all()).map_err(failed)
     }
 }
 

@@ -3,8 +3,8 @@
 //! A [`NewNode`] is prepared first. One further call gives it a network, and completes it:
 //! `init` or `found` here, or one of the ways in `join`. [`NodeOutcome`] describes the result.
 //!
-//! The configuration comes last. So a node whose configuration exists is complete, and whoever is
-//! interrupted gives the same command again. Nothing that existed before is deleted.
+//! The configuration is written last. So a node whose configuration exists is complete, and an
+//! interrupted command can be run again. Nothing that existed before is deleted.
 //!
 //! May import: no other service.
 
@@ -39,9 +39,9 @@ pub mod systemd;
 
 /// The name of the data directory in a node's own directory.
 pub const DATA_DIR_NAME: &str = "data";
-/// A file beside the sign state, from the making of a key until its node is complete. It holds the
-/// public key. Without it, a command that is given again would take the key for one that may have
-/// signed, and the node would first listen for up to half an hour.
+/// A file beside the sign state, which holds the public key. It exists from the moment that a key
+/// is made until the node is complete. Without it, a repeated command would assume that the key may
+/// have signed, and the node would first listen for up to half an hour.
 const UNUSED_KEY_MARKER_FILE: &str = "unused-key";
 
 /// What the owner has chosen for a node, whatever its network is.
@@ -249,12 +249,12 @@ impl NewNode {
         Ok(path)
     }
 
-    /// Writes the configuration, and with it the node is complete. `choice` is how the
-    /// configuration names the network. `listen` counts unless the owner has chosen an address.
+    /// Writes the configuration, which completes the node. `network_path` is how the configuration
+    /// names the network. `listen` is used unless the owner has chosen an address.
     fn finish(
         &self,
         network: &Network,
-        choice: &Path,
+        network_path: &Path,
         listen: Endpoint,
         peers: &[HostPort],
     ) -> Result<(), CommandError> {
@@ -265,7 +265,7 @@ impl NewNode {
         self.mark_key_as_used()?;
         // Half a configuration would count as a complete node, so it appears all at once.
         file::check_creatable(&self.config, "configuration")?;
-        let text = self.config_text(choice, self.options.listen.unwrap_or(listen), peers);
+        let text = self.config_text(network_path, self.options.listen.unwrap_or(listen), peers);
         file::replace(&self.config, text.as_bytes(), 0o644)
     }
 
@@ -297,14 +297,14 @@ impl NewNode {
     }
 
     /// The configuration. Paths beside it are relative, so that the directory can be moved.
-    fn config_text(&self, choice: &Path, listen: Endpoint, peers: &[HostPort]) -> String {
+    fn config_text(&self, network_path: &Path, listen: Endpoint, peers: &[HostPort]) -> String {
         let NodeOptions { contact, ledger, public, page, .. } = &self.options;
         let folder = directory::folder_of(&self.config);
         let beside =
             |path: &Path| path.strip_prefix(folder).unwrap_or(path).to_string_lossy().into_owned();
 
         let mut values = vec![
-            ("network", beside(choice)),
+            ("network", beside(network_path)),
             ("listen", listen.to_string()),
             ("key", beside(&self.key)),
             ("data_dir", beside(&self.data_dir)),
@@ -341,6 +341,7 @@ pub fn config_and_data_dir(dir: Option<&Path>) -> Result<(PathBuf, PathBuf), Com
     Ok((config, place(dir, DATA_DIR_NAME, settings::DATA_DIR)?))
 }
 
+/// The path of `name` in `dir`. Without a `dir`, it is `installed`, the path on an installed node.
 fn place(dir: Option<&Path>, name: &str, installed: &str) -> Result<PathBuf, CommandError> {
     match dir {
         Some(dir) => absolute(&dir.join(name)),

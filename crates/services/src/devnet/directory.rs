@@ -1,5 +1,5 @@
-//! The directory of a devnet: marked as ours, used by one devnet at a time, and the only thing that
-//! is ever removed.
+//! The directory of a devnet. A marker file shows that a devnet has made it, and a lock keeps a
+//! second devnet out. A devnet deletes files only inside this directory.
 
 use std::fs::{self, DirBuilder};
 use std::io::{self, ErrorKind};
@@ -28,8 +28,8 @@ pub struct Directory {
 }
 
 impl Directory {
-    /// Opens a directory of a devnet or makes one. One with anything in it and without the marker
-    /// is not touched.
+    /// Opens the directory of a devnet, or makes it. A directory that is not empty and has no
+    /// marker is refused, and not touched.
     pub fn open(path: &Path) -> Result<Directory, CommandError> {
         let path = std::path::absolute(path)
             .map_err(|error| failure(path, "has no absolute path", &error))?;
@@ -37,8 +37,7 @@ impl Directory {
             let made = DirBuilder::new().recursive(true).mode(0o755).create(&path);
             made.map_err(|error| failure(&path, "cannot be made", &error))?;
             file::create(&path.join(MARKER_FILE), MARKER_TEXT, 0o644, "marker")?;
-        } else if !fs::read(path.join(MARKER_FILE)).is_ok_and(|text| text == MARKER_TEXT.as_bytes())
-        {
+        } else if !has_marker(&path) {
             let message = format!("{} is not empty and no devnet made it", path.display());
             return Err(CommandError::new(Exit::Failed, "directory_foreign", message)
                 .action("choose another with --dir; it has not been touched"));
@@ -97,6 +96,10 @@ impl Directory {
         Err(CommandError::new(Exit::Configuration, "socket_path", message)
             .action("choose a directory with a shorter path with --dir"))
     }
+}
+
+fn has_marker(path: &Path) -> bool {
+    fs::read(path.join(MARKER_FILE)).is_ok_and(|text| text == MARKER_TEXT.as_bytes())
 }
 
 fn is_missing_or_empty(path: &Path) -> Result<bool, CommandError> {

@@ -172,18 +172,18 @@ impl DevnetFiles {
         origin: Timestamp,
     ) -> Result<DevnetFiles, CommandError> {
         let root = directory.path();
-        let last = root.join(node_name(usize::from(options.nodes) - 1));
-        directory.check_socket_path_length(&last.join("api.sock"))?;
+        let last_node_dir = root.join(node_name(usize::from(options.nodes) - 1));
+        directory.check_socket_path_length(&last_node_dir.join("api.sock"))?;
         directory.clear(is_made_by_devnet)?;
 
-        let net = pick_subnet(options.nodes)?;
+        let subnet = pick_subnet(options.nodes)?;
         let mut nodes = Vec::new();
         for number in 0..options.nodes {
             let dir = root.join(node_name(usize::from(number)));
             fs::create_dir(&dir).map_err(|error| write_failure(&dir, &error))?;
             let key = secret::generate()?;
             secret::create(&dir.join(KEY_FILE), &key)?;
-            nodes.push((key.public(), endpoint(net, number)));
+            nodes.push((key.public(), endpoint(subnet, number)));
         }
 
         let mut network = new_network(options, origin, &nodes)?;
@@ -229,11 +229,13 @@ impl DevnetFiles {
             .collect();
         if kind == Kind::Coin {
             let key = secret::read(&root.join(node_name(NEWCOMER)).join(KEY_FILE))?.public();
-            let at = match keys[0].1.ip {
+            // The newcomer is not in the network file. It has the founders' subnet.
+            let (_, founder_endpoint) = keys[0];
+            let newcomer_endpoint = match founder_endpoint.ip {
                 IpAddr::V4(ip) => endpoint((ip.octets()[1], ip.octets()[2]), 0),
                 IpAddr::V6(_) => fallback,
             };
-            keys.insert(NEWCOMER, (key, at));
+            keys.insert(NEWCOMER, (key, newcomer_endpoint));
         }
         let mut nodes = Vec::new();
         for (number, (public_key, endpoint)) in keys.into_iter().enumerate() {

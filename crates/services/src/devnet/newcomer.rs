@@ -1,6 +1,6 @@
-//! The new board of a coin's devnet. We do what its owner would do: read the transaction that the
-//! board shows, and send it to the ledger. All else is the work of the nodes, and the story only
-//! tells what they report.
+//! Plays the owner of the new board in a coin's devnet: reads the transaction that the board shows,
+//! and sends it to the ledger. The nodes do everything else. The display lists the board's steps up
+//! to its first block, as the nodes report them. That list is called the story.
 
 use std::path::Path;
 

@@ -1,9 +1,11 @@
-//! The node processes of a devnet: direct children, each in a process group of its own, none of
-//! which outlives us.
+//! The node processes of a devnet. They are our direct children, each in its own process group.
 //!
-//! Three things see to that: the kernel kills a child when the thread that started it ends (so:
-//! start them from the main thread), a node that a person restarted watches our process, and `Drop`
-//! stops them all on any way out of here.
+//! No node may outlive the devnet, and three things ensure that:
+//!
+//! - The kernel kills a child when the thread that started it ends. So nodes must be started from
+//!   the main thread.
+//! - A node that a person has restarted by hand watches our process.
+//! - `Drop` stops all nodes.
 
 use std::fs::File;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
@@ -153,15 +155,15 @@ fn spawn(binary: &Path, member: &DevnetNode, has_etcd: bool) -> std::io::Result<
     parent::make_child_exit_with_us(&mut command);
     // A devnet's files name no HTTP port, unless their user has added one.
     let layers = Layers::read(Some(&member.config())).ok();
-    let own = layers.as_ref().and_then(|layers| layers.raw.get(SettingKey::Http));
-    if !own.is_some_and(|setting| matches!(setting.source, Source::Line(..))) {
+    let http_setting = layers.as_ref().and_then(|layers| layers.raw.get(SettingKey::Http));
+    if !http_setting.is_some_and(|setting| matches!(setting.source, Source::Line(..))) {
         command.env("HYPERNODE_HTTP", member.http().to_string());
     }
     if has_etcd {
         command.env("HYPERNODE_ETCD", member.etcd().to_string());
     }
-    // A group of its own: Ctrl-C in the terminal reaches the devnet alone, which then stops its
-    // nodes in order.
+    // The node gets its own process group, so that Ctrl-C in the terminal reaches only the devnet,
+    // which then stops its nodes in order.
     command.process_group(0);
     command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
     command.spawn()
@@ -182,20 +184,20 @@ fn pid(process: u32) -> Option<Pid> {
 /// database is that node.
 fn stop_restarted_node(member: &DevnetNode) {
     let lock = member.database().join("lock");
-    let mut asked = None;
+    let mut terminated = None;
     for _ in 0..STOP_POLLS {
         // No lock file: there has been no database.
         if !lock.exists() {
             return;
         }
         let Err(LockError::Held { by: Some(holder) }) = Lock::acquire(&lock) else { return };
-        if asked != Some(holder) {
+        if terminated != Some(holder) {
             terminate(holder);
-            asked = Some(holder);
+            terminated = Some(holder);
         }
         sleep(STOP_POLL_INTERVAL);
     }
-    if let Some(pid) = asked.and_then(pid) {
+    if let Some(pid) = terminated.and_then(pid) {
         let _ = kill_process(pid, Signal::KILL);
     }
 }

@@ -22,8 +22,8 @@ mod seals;
 
 pub(crate) use seals::{SealLog, SeenSeal};
 
-/// Slots and blocks remembered: days of the shortest slots, in a few tens of MiB. The oldest rounds
-/// leave first and are no longer counted.
+/// How many slots and blocks are remembered. This covers days of the shortest slots, in a few tens
+/// of MiB. The oldest rounds are evicted first, and are then no longer counted.
 const SLOTS_AND_BLOCKS_KEPT_MAX: usize = 200_000;
 
 /// Missed, though its juror forged: the block is not under the final tip.
@@ -178,8 +178,8 @@ impl Observations {
     }
 
     fn record_status(&mut self, node: usize, status: &Status) {
-        if let Some(place) = status.round.zip(status.slot) {
-            self.nodes_heard_in_slot.insert((place.0, place.1, node));
+        if let Some(place @ (round, slot)) = status.round.zip(status.slot) {
+            self.nodes_heard_in_slot.insert((round, slot, node));
             // A node that lacks blocks may not know the newest seal, nor the jurors that follow
             // from it.
             let is_reliable = !status.sync.behind || !self.jurors.contains_key(&place);
@@ -230,8 +230,8 @@ impl Observations {
     /// Whether a block of this slot was seen.
     pub(crate) fn slot_has_block(&self, round: Round, slot: Slot) -> bool {
         let lowest = BlockHash(hypernode_core::types::hash::Hash([0; 32]));
-        let mut from = self.blocks.range((round, slot, lowest)..);
-        from.next().is_some_and(|((r, s, _), _)| (*r, *s) == (round, slot))
+        let first_from_slot = self.blocks.range((round, slot, lowest)..).next();
+        first_from_slot.is_some_and(|(_, block)| block.round == round && block.slot == slot)
     }
 
     pub(crate) fn seals(&self) -> &SealLog {

@@ -30,19 +30,24 @@ pub(super) fn start(reader: PathBuf, ledger: PathBuf) -> io::Result<()> {
 }
 
 fn pay_forever(reader: &Path, ledger: &Path) {
-    let mut next = None;
-    let mut announced = None;
+    let mut first_unpaid = None;
+    let mut announced_phase = None;
     loop {
         sleep(POLL_INTERVAL);
-        next = next.or_else(|| find_first_unpaid_round(reader));
-        let Some(from) = next else { continue };
+        first_unpaid = first_unpaid.or_else(|| find_first_unpaid_round(reader));
+        let Some(from) = first_unpaid else { continue };
 
         // After a late payout, the periods begin at other rounds than the last plan says.
         let phase = Some(from.0 % ROUNDS_PER_PAYOUT);
-        if announced != phase && write(reader, &plan_from(from).to_record()) {
-            announced = phase;
+        if announced_phase != phase {
+            let is_announced = write(reader, &plan_from(from).to_record());
+            if is_announced {
+                announced_phase = phase;
+            }
         }
-        next = pay(reader, ledger, from).or(next);
+        if let Some(next_round) = pay(reader, ledger, from) {
+            first_unpaid = Some(next_round);
+        }
     }
 }
 

@@ -18,7 +18,8 @@ use hypernode_units::number::format_count;
 use serde::de::DeserializeOwned;
 use smol::channel::{Receiver, Sender};
 
-/// Blocks asked for at a time. A slot brings one or two; what is older is seen at other nodes.
+/// How many recent blocks are asked for at a time. A slot adds only one or two, and other nodes
+/// report the older ones.
 const BLOCKS_PER_REQUEST: usize = 64;
 /// While the tip is unchanged, recent blocks are fetched once in this many polls, to find blocks on
 /// forks.
@@ -40,8 +41,8 @@ pub(crate) struct PollResult {
     pub blocks: Vec<RecentBlock>,
 }
 
-/// Asks all nodes again and again, until nobody receives the answers. With `records` each writes
-/// something once in a round.
+/// Polls all nodes until the receiver is dropped. If `records` is set, each node also writes one
+/// sample record in every round.
 #[allow(
     clippy::disallowed_methods,
     reason = "the client blocks, and a stopped node must delay no other"
@@ -100,7 +101,7 @@ fn poll_forever(
     loop {
         let answer: Option<StatusDocument> = get(socket, "/v1/status").ok();
         let health = answer.as_ref().map(|answer| answer.verdict.health);
-        let lost = answer
+        let lost_turns = answer
             .as_ref()
             .and_then(|answer| answer.turns.as_ref())
             .map_or(0, |turns| turns.counts.lost);
@@ -110,7 +111,7 @@ fn poll_forever(
         };
         // The display counts a turn whose block the chain has left out as missed.
         if let Some(status) = &mut status {
-            status.duties.missed += lost;
+            status.duties.missed += lost_turns;
         }
 
         let mut blocks = Vec::new();

@@ -145,12 +145,12 @@ impl Runner {
         }
 
         let clock = self.files.network.clock;
-        let base = clock.at(self.now()).map_or(Round(0), |(round, _)| round);
-        let last = rounds.map(|rounds| Round(base.0 + rounds - 1));
+        let first_round = clock.at(self.now()).map_or(Round(0), |(round, _)| round);
+        let last_round = rounds.map(|rounds| Round(first_round.0 + rounds - 1));
         // The last round if the run has reached its end, and `None` if it was interrupted.
         let finished = loop {
-            if last.is_some_and(|last| clock.is_finished(last, self.now())) {
-                break last;
+            if last_round.is_some_and(|round| clock.is_finished(round, self.now())) {
+                break last_round;
             }
             self.announce_readiness();
             if self.is_interrupted || self.wait_and_redraw() == Wakeup::Interrupted {
@@ -164,11 +164,11 @@ impl Runner {
                 let forged_until = clock.end_of_forging(last);
                 let end = clock.start_of(last.next(), Slot(0));
                 let wait_ms = TIP_AGREEMENT_TIMEOUT_MS.max(end.since(forged_until));
-                (last.0 - base.0 + 1, forged_until, self.now().plus(wait_ms))
+                (last.0 - first_round.0 + 1, forged_until, self.now().plus(wait_ms))
             }
             // After an interruption only the completed rounds count.
             None => {
-                let rounds = clock.at(self.now()).map_or(0, |(round, _)| round.0 - base.0);
+                let rounds = clock.at(self.now()).map_or(0, |(round, _)| round.0 - first_round.0);
                 (rounds, self.now(), self.now().plus(TIP_AGREEMENT_TIMEOUT_MS))
             }
         };
@@ -178,8 +178,8 @@ impl Runner {
         }
 
         let agreed = self.live_nodes_share_tip(&tips);
-        let chain = self.fetch_most_common_chain(&tips, base.next())?;
-        let summary = self.observed.summarise(base, rounds, &chain, &tips);
+        let chain = self.fetch_most_common_chain(&tips, first_round.next())?;
+        let summary = self.observed.summarise(first_round, rounds, &chain, &tips);
         self.processes.stop();
         Ok((summary, agreed))
     }
@@ -251,8 +251,9 @@ impl Runner {
         format!("{page}\nlog in there: {command}\n")
     }
 
-    /// Says when the devnet is ready, and prints the commands to try as soon as they work. The members
-    /// of an older devnet may still have to vote. That takes rounds, so the commands come before.
+    /// Says when the devnet is ready, and prints the commands to try as soon as they work. The
+    /// members of an older devnet may first have to vote on their rules. That takes several rounds,
+    /// so in that case the commands are printed before the devnet is ready.
     fn announce_readiness(&mut self) {
         if self.is_ready {
             return;
@@ -264,13 +265,20 @@ impl Runner {
             && (!self.options.etcd || self.are_etcd_ports_open());
         if self.is_ready || !has_pace || self.clock.now().mono.0 >= HINTS_DELAY_MS_MAX {
             self.view.print_hints_once();
-            self.view.show_readiness(match (self.is_ready, has_pace) {
-                (true, _) if self.files.kind == Kind::Coin => "ready",
-                (true, true) => "ready: a write is final at once",
-                (true, false) => "ready: a write is final at the end of its round",
-                (false, false) if !has_ledger => "starting: the members vote on their rules first",
-                (false, _) => "starting: the nodes connect, and wait for a block",
-            });
+            let line = if self.is_ready {
+                if self.files.kind == Kind::Coin {
+                    "ready"
+                } else if has_pace {
+                    "ready: a write is final at once"
+                } else {
+                    "ready: a write is final at the end of its round"
+                }
+            } else if has_pace || has_ledger {
+                "starting: the nodes connect, and wait for a block"
+            } else {
+                "starting: the members vote on their rules first"
+            };
+            self.view.show_readiness(line);
         }
     }
 
@@ -313,8 +321,8 @@ impl Runner {
     fn exit_failure(&self, node: usize) -> CommandError {
         let member = &self.files.nodes[node];
         let log = std::fs::read_to_string(member.log()).unwrap_or_default();
-        let last = log.lines().last().unwrap_or("it said nothing").to_owned();
-        let message = format!("{}: {}: {last}", member.name, self.process_states[node]);
+        let last_line = log.lines().last().unwrap_or("it said nothing").to_owned();
+        let message = format!("{}: {}: {last_line}", member.name, self.process_states[node]);
         CommandError::new(Exit::Failed, "node_ended", message)
             .action(format!("see {}", member.log().display()))
     }
@@ -373,8 +381,8 @@ impl Runner {
         }
     }
 
-    /// The tips of the nodes at `since` or later: as soon as all living ones share one, at the
-    /// latest at `until`.
+    /// Waits until all live nodes share one tip, but not beyond `until`. Returns each node's tip,
+    /// if the node has reported it at `since` or later.
     fn wait_for_matching_tips(&mut self, since: Timestamp, until: Timestamp) -> Vec<Option<Point>> {
         loop {
             let tips: Vec<Option<Point>> = (0..self.process_states.len())

@@ -170,9 +170,9 @@ impl DevnetView {
             return;
         }
         let text = format!("{}\n", seal::describe_late_with_names(open, &missing));
-        let now = Some((open.index, missing));
-        if self.reported_missing_voters != now {
-            self.reported_missing_voters = now;
+        let missing_voters = Some((open.index, missing));
+        if self.reported_missing_voters != missing_voters {
+            self.reported_missing_voters = missing_voters;
             self.write(&text);
         }
     }
@@ -355,16 +355,13 @@ impl DevnetView {
         };
         let mut bar = String::new();
         for slot in (0..clock.slots).map(Slot) {
-            let filled = observed.slot_has_block(round, slot);
-            bar += &match (filled, slot.cmp(&now)) {
-                (true, _) => style.good("■"),
+            bar += &match slot.cmp(&now) {
+                _ if observed.slot_has_block(round, slot) => style.good("■"),
                 // No node ran in this slot, so it is from before a kept devnet was resumed.
-                (false, std::cmp::Ordering::Less) if observed.juror(round, slot).is_none() => {
-                    style.dim("-")
-                }
-                (false, std::cmp::Ordering::Less) => style.bad("×"),
-                (false, std::cmp::Ordering::Equal) => style.warn("▷"),
-                (false, std::cmp::Ordering::Greater) => style.dim("·"),
+                std::cmp::Ordering::Less if observed.juror(round, slot).is_none() => style.dim("-"),
+                std::cmp::Ordering::Less => style.bad("×"),
+                std::cmp::Ordering::Equal => style.warn("▷"),
+                std::cmp::Ordering::Greater => style.dim("·"),
             };
         }
         bar.push(' ');

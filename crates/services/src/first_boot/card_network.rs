@@ -1,5 +1,5 @@
-//! The file of a public network on the card's boot partition. The section `[hypernode]` can name
-//! it, and a board without a node also takes one that was only copied there.
+//! Reads the file of a public network from the card's boot partition. The section `[hypernode]` can
+//! name the file. A board without a node also uses a `network.toml` that no section names.
 
 use std::path::Path;
 

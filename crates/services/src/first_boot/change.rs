@@ -13,7 +13,7 @@ use hypernode_node::settings;
 /// A file to write or a command to run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum SystemChange {
-    /// A file with this text and these rights. One that is there is replaced.
+    /// Writes a file with this text and mode, and replaces any existing file.
     File { path: PathBuf, text: String, mode: u32 },
     /// A command and its standard input. Secrets belong in the input, since all users can see
     /// arguments.

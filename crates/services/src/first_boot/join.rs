@@ -35,7 +35,7 @@ const REPORT_FILE: &str = "hypernode-network.txt";
 const REPORT_FOOTER: &str =
     "This file is not updated. To see how the board is now, open its page or log in.";
 
-/// Makes a node as its owner wishes, by running `join` or `network new`.
+/// Makes the node that a setup request asks for, by running `join` or `network new`.
 pub(crate) struct NodeMaker {
     /// The configuration of the node. The node is complete when this exists.
     pub config: PathBuf,
@@ -169,9 +169,9 @@ impl NodeMaker {
     /// Writes what the node is to find in its data directory, and replaces what an earlier request
     /// has left there. Settings do not go into the configuration, which the page could not change.
     fn write_data_files(&self, setup_request: &SetupRequest) -> std::io::Result<()> {
-        let way = setup_request.returning().map(|(way, _)| way);
+        let method = setup_request.returning().map(|(method, _)| method);
         let Unpacked { mut pending, mut last, payouts } =
-            setup_request.backup().map(|backup| unpack(backup, way)).unwrap_or_default();
+            setup_request.backup().map(|backup| unpack(backup, method)).unwrap_or_default();
         last.has_other_password = last.made_at.is_some() && setup_request.has_other_password;
         pending.is_by_cold_key = setup_request.cold_key.is_some();
 
@@ -225,7 +225,8 @@ impl Attempt {
     pub(crate) fn wait(self) -> Result<String, CommandError> {
         match self {
             Attempt::Running(setup_request, child) => {
-                let told = interpret(&child.wait_with_output().map_err(|error| no_start(&error))?)?;
+                let output = child.wait_with_output().map_err(|error| no_start(&error))?;
+                let told = interpret(&output)?;
                 if let Ok(Some(contact)) = setup_request.contact()
                     && let Some(warning) = contact_warning(&contact)
                 {

@@ -1,4 +1,4 @@
-//! Turns each section of the file into changes to the system.
+//! Turns each section of `rpi-preseed.toml` into changes to the system.
 //!
 //! The format is that of Raspberry Pi's package `rpi-preseed`, because Imager writes it. Sections
 //! that only Raspberry Pi OS knows, such as Raspberry Pi Connect, are ignored. A misspelt key is a
@@ -111,7 +111,8 @@ pub(crate) enum SectionError {
     Change(#[from] SystemChangeError),
 }
 
-/// The accounts of this machine; none when the file is only checked, which may be elsewhere.
+/// The user accounts of this machine. In a dry run they are not read, since the file may be checked
+/// on another machine than the board.
 #[derive(Debug, Default)]
 pub(crate) struct Accounts {
     /// The contents of `/etc/passwd` and `/etc/group`.
@@ -216,8 +217,8 @@ fn read<T: DeserializeOwned>(section: Value) -> Result<T, SectionError> {
     if !is_type_error(&error) {
         return Err(SectionError::Malformed(toml_error::without_value(&error)));
     }
-    // That message shows the value, and it may be a password without its quotes. So we try each key
-    // alone, to name the wrong one.
+    // The parser's message shows the value, which may be a password without its quotes. So we try
+    // each key alone, and name only the key that is wrong.
     let wrong = section.as_table().into_iter().flatten().find_map(|(key, value)| {
         let alone = Table::from_iter([(key.clone(), value.clone())]);
         let error = alone.try_into::<T>().err().filter(|error| is_type_error(error.message()))?;
@@ -445,7 +446,8 @@ impl SshSection {
         // too, and sshd skips those that are no keys.
         let has_key = keys.lines().any(ssh_key::is_valid);
         let takes_password = self.password_authentication && accounts.has_password;
-        if !has_key && (!self.authorized_keys.is_empty() || !takes_password) {
+        let has_only_bad_keys = !has_key && !self.authorized_keys.is_empty();
+        if has_only_bad_keys || (!has_key && !takes_password) {
             return Err(SectionError::NoPublicKey);
         }
 

@@ -79,8 +79,8 @@ impl SetupFiles {
         file::replace(&self.data_dir.join(PROGRESS_FILE), text.as_bytes(), 0o600)
     }
 
-    /// Moves a waiting request to the file `pending`, or deletes it if it is invalid. It is deleted
-    /// last, so a power cut cannot lose it.
+    /// Moves a waiting request to the file `pending`, or deletes it if it is invalid. The original
+    /// is deleted last, so a power cut cannot lose the request.
     pub(super) fn move_request(&self, pending: &Path) -> Result<(), CommandError> {
         if !self.has_request() {
             return Ok(());

@@ -118,7 +118,7 @@ impl SetupRequest {
         toml::to_string(self).expect("it is plain data")
     }
 
-    /// Reads and validates such a file.
+    /// Reads and validates the text that [`SetupRequest::to_toml`] has written.
     pub(crate) fn from_toml(text: &str) -> Option<SetupRequest> {
         toml_size::check(text).ok()?;
         toml::from_str::<SetupRequest>(text).ok()?.validated().ok()
@@ -140,7 +140,7 @@ impl SetupRequest {
         Backup::from_json(self.backup.as_deref()?.as_bytes())
     }
 
-    /// If the board returns to a network: how it does, and the input of `join --restore`.
+    /// If the board returns to a network, this is the method and the input of `join --restore`.
     pub(super) fn returning(&self) -> Option<(RestoreMethod, &str)> {
         if self.join.is_some() || self.network.is_some() {
             return None;
@@ -167,17 +167,17 @@ impl SetupRequest {
     /// The arguments and standard input of the command that joins or creates the network. The
     /// invitation goes into the input, since all users can see arguments.
     pub(super) fn command_args_and_stdin(&self) -> (Vec<String>, &str) {
-        if let Some((way, input)) = self.returning() {
-            let way = match way {
+        if let Some((method, input)) = self.returning() {
+            let method = match method {
                 RestoreMethod::ByColdKey => "cold-key",
                 RestoreMethod::WithSameKey => "key",
             };
             let peer = self.peer.iter().flat_map(|peer| ["--peer", peer]);
-            let words = ["join", "--restore", way].into_iter().chain(peer);
+            let words = ["join", "--restore", method].into_iter().chain(peer);
             return (words.map(str::to_owned).collect(), input);
         }
 
-        let (mut words, as_whom, input) = match (&self.join, &self.network) {
+        let (mut words, name_option, input) = match (&self.join, &self.network) {
             (Some(invitation), _) => (vec!["join"], "--name", invitation.as_str()),
             (None, network) => {
                 let name = network.as_deref().unwrap_or_default();
@@ -194,7 +194,7 @@ impl SetupRequest {
         }
         let mut words: Vec<String> = words.into_iter().map(str::to_owned).collect();
         if let Ok(Some(name)) = self.name() {
-            words.extend([as_whom.to_owned(), name.to_string()]);
+            words.extend([name_option.to_owned(), name.to_string()]);
         }
         (words, input)
     }

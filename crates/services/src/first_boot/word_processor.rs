@@ -1,11 +1,12 @@
-//! Puts right what a word processor or a mail does to the file on a card. Its owner sees no error
-//! message, only a board that does not come online.
+//! Repairs the damage that a word processor or a mail program does to the settings file on a card.
+//! Otherwise the owner would see no error message, only a board that does not come online.
 
 use hypernode_cli_support::input::stored_toml::has_open_quote;
 use hypernode_node::disk::toml_error::CURLY_QUOTES;
 use toml::de::DeTable;
 
-/// The line is read again for each piece. No mail breaks a join line into so many.
+/// How many lines are joined into one at most. The joined line is scanned again for each piece, so
+/// the work needs a limit. No mail program breaks a join line into so many pieces.
 const JOINED_LINES_MAX: usize = 1_000;
 
 /// Repairs curly quotes around a value, and line breaks in an invitation or a join line. Lines keep
@@ -41,9 +42,9 @@ fn with_straight_quotes(line: &str) -> String {
     let straight = value.replace(CURLY_QUOTES, "\"");
     let parts: Vec<&str> = straight.split('"').collect();
     let mut outside_quotes = parts.iter().step_by(2).flat_map(|part| part.chars());
-    let is_sure = parts.len() % 2 == 1
+    let are_quotes_around_values = parts.len() % 2 == 1
         && outside_quotes.all(|letter| letter.is_whitespace() || "[,]".contains(letter));
-    if is_sure { format!("{key}={straight}") } else { line.to_owned() }
+    if are_quotes_around_values { format!("{key}={straight}") } else { line.to_owned() }
 }
 
 #[cfg(test)]

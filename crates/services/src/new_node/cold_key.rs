@@ -29,7 +29,7 @@ pub(super) fn reclaim_membership(
     board: &SecretKey,
     takeover: Takeover,
 ) -> Result<ColdAnswer, CommandError> {
-    let mut refusal = None;
+    let mut first_refusal = None;
     for host in hosts {
         let answer = with_peer(file.network.id(), host, async |client: &mut PeerClient<'_>| {
             send_cold_order(client, file, board, takeover).await
@@ -38,10 +38,10 @@ pub(super) fn reclaim_membership(
             Ok(cold) => return Ok(cold),
             Err(failure) if failure.exit() == Exit::Unreachable => print_stderr(failure.message()),
             Err(failure) if failure.has_code("running") => return Err(failure),
-            Err(failure) => refusal = refusal.or(Some(failure)),
+            Err(failure) => first_refusal = first_refusal.or(Some(failure)),
         }
     }
-    Err(refusal.unwrap_or_else(|| {
+    Err(first_refusal.unwrap_or_else(|| {
         CommandError::new(Exit::Unreachable, "unreachable", "no member has answered").action(
             "add --peer HOST:PORT with the present address of a member; a lone founder needs a backup of the key",
         )

@@ -44,9 +44,9 @@ pub(super) fn ask_members(
         }
     }
     // A member's refusal is more useful to report than that another member is unreachable.
-    let answer = failures.iter().find(|failure| failure.exit() != Exit::Unreachable);
-    if let Some(answer) = answer {
-        return Err(answer.clone());
+    let refusal = failures.iter().find(|failure| failure.exit() != Exit::Unreachable);
+    if let Some(refusal) = refusal {
+        return Err(refusal.clone());
     }
     let all: Vec<&str> = failures.iter().map(CommandError::message).collect();
     let action = if invitation.endpoints.iter().all(HostPort::is_private) {
@@ -130,9 +130,9 @@ fn build_invited_network(
         return Err(other_network());
     }
 
-    let last = network.checkpoints.last().map(|listed| listed.checkpoint);
-    if last != checkpoint {
-        if last.is_some_and(|last| last.index >= invitation.seal.index) {
+    let last_listed = network.checkpoints.last().map(|listed| listed.checkpoint);
+    if last_listed != checkpoint {
+        if last_listed.is_some_and(|listed| listed.index >= invitation.seal.index) {
             let message =
                 "since this invitation was made, the network has gone on without some members";
             return Err(invitation_failure("other_history", message));

@@ -35,8 +35,8 @@ pub(crate) struct SealSummary {
     /// Median over the seals of these rounds, of the time from the last forging slot to the
     /// certificate.
     pub delay_ms: Option<u64>,
-    /// The longest that one of the sealed rounds waited for the certificate that covers it, be it
-    /// that of a later one.
+    /// The longest time that a sealed round waited for a certificate that covers it. That may be
+    /// the certificate of a later round.
     pub delay_max_ms: Option<u64>,
 }
 
