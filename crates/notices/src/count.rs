@@ -4,7 +4,8 @@
 //! count them. So coins that are borrowed or bought for the poll gain nothing, and coins that move
 //! to another node do not answer twice.
 //!
-//! A board counts only if it has that week round by round. Then it also has all later records.
+//! A board can count a poll only if it has the shares of that week round by round. Such a board
+//! also has all later records, and so all answers.
 
 use std::collections::BTreeMap;
 
@@ -41,7 +42,7 @@ pub struct PollCount {
 #[derive(Debug, Clone, Copy)]
 struct Stake {
     member: Address,
-    /// The same number for the same reward address.
+    /// A number that stands for the reward address. Stakes with equal addresses have equal numbers.
     payee: u16,
     shares: u32,
     answer: Option<u8>,

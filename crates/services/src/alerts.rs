@@ -1,6 +1,6 @@
-//! Sends messages to owners. Each takes the same way: `copies` makes one for each contact, `queue`
-//! and `quota` decide when, `courier` gives it a thread, `sender` checks the address, and
-//! `delivery` or the owner's own program hands it to a server.
+//! Sends messages to owners. Every message takes these steps: `copies` makes a copy for each
+//! contact, `queue` and `quota` decide when it goes, `courier` gives it a thread, `sender` checks
+//! the address, and `delivery` or the owner's own program hands it to a server.
 //!
 //! May import: no other service.
 

@@ -67,7 +67,7 @@ pub struct WatchService {
     /// Whether the node has started this service, because its owner runs none.
     is_fallback: bool,
     worker: Option<WorkerChannels>,
-    /// `None` if there is a worker, whose alerts say the same.
+    /// `None` if there is a worker, since its alerts report the same changes.
     poll_changes: Option<ChangePoll>,
     /// The text of the last alert about monitors. The node repeats an alert until it is sent.
     last_printed_alert: String,

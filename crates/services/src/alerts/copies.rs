@@ -14,7 +14,7 @@ use super::message::{Envelope, Source};
 use super::queue::{AlertQueue, Attempt};
 use super::wording::Wording;
 
-/// The most copies that are owed to one contact. The oldest are dropped, so the last word stays.
+/// The most copies that are owed to one contact. The oldest are dropped, so the latest news stays.
 const OWED_PER_CONTACT_MAX: usize = 20;
 /// A copy that is this late says so. Another board may have sent newer news meanwhile.
 const LATE_AFTER_MS: u64 = 5 * 60_000;
@@ -33,8 +33,8 @@ pub(crate) struct Copies {
 }
 
 impl Copies {
-    /// Queues a message for each of `contacts`, or without any for the envelope's own. Returns
-    /// whether some copy was accepted.
+    /// Queues a copy of a message for each of `contacts`. If there are none, it goes to the
+    /// envelope's own contact. Returns whether some copy was accepted.
     pub(crate) fn offer(
         &mut self,
         now: Monotonic,
@@ -55,8 +55,12 @@ impl Copies {
 
         let mut is_accepted = false;
         for copy in &copies {
-            let is_next = !self.owed.iter().any(|(_, owed)| owed.has_same_destination(copy));
-            if is_next && queue.offer(now, copy.clone()) {
+            // A copy must not overtake an older one that is still owed to the same contact.
+            if self.owed.iter().any(|(_, owed)| owed.has_same_destination(copy)) {
+                continue;
+            }
+            let is_queued = queue.offer(now, copy.clone());
+            if is_queued {
                 is_accepted = true;
             }
         }
@@ -66,7 +70,8 @@ impl Copies {
         is_accepted
     }
 
-    /// Notes how an attempt has ended. Returns the messages whose fate that has decided.
+    /// Notes how an attempt has ended. Returns the sources whose messages now count as sent or
+    /// failed, and which of the two it is.
     pub(crate) fn finish(
         &mut self,
         now: Monotonic,
@@ -88,7 +93,8 @@ impl Copies {
                     if copy.source != source {
                         self.undecided.push(copy);
                     } else if is_sent && copy.contact != envelope.contact {
-                        self.owe(time, Envelope { source: queue.mark_as_owed(&copy), ..copy });
+                        let owed_source = queue.mark_as_owed(&copy);
+                        self.owe(time, Envelope { source: owed_source, ..copy });
                     }
                 }
                 decided.push(source);

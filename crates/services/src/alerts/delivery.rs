@@ -20,11 +20,11 @@ use tempfile::NamedTempFile;
 /// The mail account, unless `HN_MSMTPRC` names another.
 const ACCOUNT_FILE: &str = "/etc/hypernode/msmtprc";
 const SUBJECT_BYTES_MAX: usize = 250;
-/// So much of a subject fits on a line when it is encoded.
+/// How many bytes of a subject fit on one line of a mail's header once they are encoded.
 const SUBJECT_LINE_BYTES_MAX: usize = 39;
 /// A line of a mail has at most 998 bytes.
 const MAIL_LINE_BYTES_MAX: usize = 990;
-/// So much of the reason for a refusal leaves room for our own advice.
+/// A server's reason for a refusal is cut to this length, to leave room for our own advice.
 const REASON_BYTES_MAX: usize = 100;
 /// How long a server may take to show that our line works.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(8);
@@ -136,7 +136,8 @@ impl Action<'_> {
             };
             Ok(())
         })
-        // To msmtp, the exit code for a missing contact means a wrong account.
+        // msmtp uses the exit code for a missing contact to mean a wrong account, so we keep only
+        // the error's text.
         .map_err(|error| error.why.into())
     }
 }

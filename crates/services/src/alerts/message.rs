@@ -110,8 +110,8 @@ impl Envelope {
             Some(rest) => format!("{name} {rest}"),
             None => format!("{name}: {}", self.subject),
         };
-        let is_named = [format!("board {name} "), format!("on {name}.")];
-        if !is_named.iter().any(|words| self.message.text.contains(words)) {
+        let phrases_with_name = [format!("board {name} "), format!("on {name}.")];
+        if !phrases_with_name.iter().any(|phrase| self.message.text.contains(phrase)) {
             self.message.text = format!("{name}: {}", self.message.text);
         }
         self

@@ -134,15 +134,16 @@ impl Outbox {
         }
 
         self.mark_held(now, is_muted, doubted);
-        let mut free =
-            self.waiting.iter().filter(|next| !self.is_held(next, now, is_muted, doubted));
-        let Some(next) = free.next() else { return };
+        let mut sendable =
+            self.waiting.iter().filter(|waiting| !self.is_held(waiting, now, is_muted, doubted));
+        let Some(next) = sendable.next() else { return };
 
         let mut message = next.message.clone();
         if self.left_today(&message) == 1 {
             message.text += " There were many messages like this one. For a day, you hear only of what lasts half an hour.";
         }
-        if offer(message, &next.except) {
+        let is_accepted = offer(message, &next.except);
+        if is_accepted {
             self.sending = Some(next.message.clone());
         }
     }
@@ -165,9 +166,11 @@ impl Outbox {
             if !is_sending && !self.is_held(&waiting, now, is_muted, doubted) {
                 for contact in contacts {
                     let condition = waiting.condition.as_deref();
-                    if !waiting.except.contains(contact)
-                        && take(&waiting.message, condition, contact)
-                    {
+                    if waiting.except.contains(contact) {
+                        continue;
+                    }
+                    let is_taken_for_contact = take(&waiting.message, condition, contact);
+                    if is_taken_for_contact {
                         waiting.except.push(contact.clone());
                         is_taken = true;
                     }

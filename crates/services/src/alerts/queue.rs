@@ -16,7 +16,8 @@ use super::message::{Envelope, Source};
 use super::quota::Quota;
 use super::sender::summarise_error;
 
-/// The most messages that wait or are being sent: to our own owner, and again to all others.
+/// The most messages to our own owner that wait or are being sent. Messages to all other owners
+/// together have a second limit of this size.
 pub const QUEUED_MAX: usize = 32;
 /// The most members with undelivered messages that are reported to the node.
 const FAILURES_REPORTED_MAX: usize = 64;
@@ -31,7 +32,7 @@ pub(crate) struct AlertQueue {
     pub quota: Quota,
     /// Messages in their order of arrival. The first for each contact is being sent.
     queued: Vec<Envelope>,
-    /// Those of them whose turn has come, and that nobody has begun to send.
+    /// The queued messages whose turn has come, and that nobody has begun to send.
     released: Vec<Envelope>,
     /// At most one for each contact and source, the newest last. They are not saved, so whoever
     /// has repaired something can restart the command to retry at once.
@@ -149,7 +150,8 @@ impl AlertQueue {
         self.queued.iter().any(|queued| queued.source == source)
     }
 
-    /// Takes a copy away from its source, for which it no longer matters, and returns its new one.
+    /// Gives a copy a new [`Source::Owed`], since its original source no longer waits for it, and
+    /// returns the new source.
     pub(super) fn mark_as_owed(&mut self, copy: &Envelope) -> Source {
         self.owed_count += 1;
         let source = Source::Owed(self.owed_count);
@@ -192,6 +194,7 @@ impl AlertQueue {
                 failure.is_pausing(now, 2 * SEND_MS_MAX)
             }
         });
+        // A failure to reach our own owner is reported first, and otherwise the newest.
         let failure =
             self.failures.iter().max_by_key(|failure| failure.envelope.recipient.is_none());
         let failed = self.failures.iter().filter_map(|failure| match failure.envelope.source {
@@ -221,8 +224,8 @@ impl AlertQueue {
         if let Some(member) = recipient {
             why = format!("to the owner of {member}: {why}");
         }
-        let before = self.failures.iter().position(|failure| failure.concerns(envelope));
-        let last_delay_ms = match before {
+        let previous = self.failures.iter().position(|failure| failure.concerns(envelope));
+        let last_delay_ms = match previous {
             Some(index) => self.failures.remove(index).retry_delay_ms,
             None => 0,
         };
@@ -253,10 +256,8 @@ pub(crate) fn describe_failure(
 impl FailedAttempt {
     fn concerns(&self, new: &Envelope) -> bool {
         // Monitors give each retry a new ticket.
-        let is_retry = matches!(
-            [self.envelope.source, new.source],
-            [Source::Monitors(_), Source::Monitors(_)]
-        );
+        let is_retry = matches!(self.envelope.source, Source::Monitors(_))
+            && matches!(new.source, Source::Monitors(_));
         self.envelope.has_same_destination(new) && (self.envelope.source == new.source || is_retry)
     }
 

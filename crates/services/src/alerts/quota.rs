@@ -1,4 +1,4 @@
-//! Keeps a coin's reader within what a service takes from one sender.
+//! Keeps a coin's reader within the limits that a push or mail service sets for one sender.
 //!
 //! A reader writes for thousands of boards from one IP address. ntfy.sh takes 250 messages a day from
 //! it, and bans a sender that goes on. A few flapping boards would use that up, and the reader's own
@@ -138,7 +138,8 @@ impl Usage {
         self.rationed.insert(ration_key(envelope))
     }
 
-    /// Of what the notices leave, the same part is rationed as on a day without notices.
+    /// Whether so many alarms were sent today that further ones are rationed. Notices shrink the
+    /// room for alarms, but the rationed fraction of that room stays the same.
     fn is_rationed(&self) -> bool {
         let alarms = self.messages.saturating_sub(self.notices);
         let room = DAILY_MESSAGES_FOR_OTHERS.saturating_sub(self.notices);
@@ -171,7 +172,8 @@ fn is_delegated(envelope: &Envelope) -> bool {
     matches!(envelope.source, Source::Delegated { .. })
 }
 
-/// What a board asks for has a ration of its own, or it would use up the alarm about that board.
+/// Alerts that a board delegates have a ration of their own. Otherwise they would use up the one
+/// message with which we report that the board is away.
 fn ration_key(envelope: &Envelope) -> String {
     let member = envelope.recipient.as_deref().unwrap_or_default();
     if is_delegated(envelope) { format!("{member} delegated") } else { member.to_owned() }

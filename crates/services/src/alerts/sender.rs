@@ -1,5 +1,6 @@
 //! Checks where a contact leads, and then sends there: by ourselves, or through the program of
-//! `--on-change`. This file has both sides of that program's variables, since `tell` calls us back.
+//! `--on-change`. This file sets that program's environment variables. It also reads them, since
+//! the program `tell` starts `hypernode` again to do the sending.
 //!
 //! The program may run for several contacts at once. It exits with 0 when the message has arrived,
 //! and with 78 if it needs `HN_TO` and that is empty. It gets these variables:
@@ -42,7 +43,7 @@ use rustix::fs::{Access, access};
 use super::delivery::{Action, SendResult, run_program};
 use super::message::{Envelope, OwnerMessage, default_subject};
 
-/// So much of an error is reported to the node.
+/// An error is cut to this length before it is reported to the node.
 const ERROR_BYTES_MAX: usize = 200;
 /// How long we look for the address of a server that works.
 const CHOOSE_ADDRESS_TIMEOUT: Duration = Duration::from_secs(4);
@@ -106,7 +107,8 @@ impl Sender {
         self.run(action, to.map_or("", Contact::as_str), ip, Some(message), deadline)
     }
 
-    /// The one address at which a web contact is called. Only our own owner's may be at home.
+    /// Chooses the IP address at which a web contact is called. Only our own owner's contact may
+    /// lead into this home.
     async fn choose_address(
         &self,
         to: Option<&Contact>,

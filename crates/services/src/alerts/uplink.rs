@@ -39,20 +39,20 @@ impl Uplink {
         to: &Contact,
         connect: impl FnOnce() -> bool,
     ) -> bool {
-        self.0.retain(|_, tries| {
-            (tries.last_at..=tries.last_at.plus(PROBE_EXPIRY_MS)).contains(&now)
+        self.0.retain(|_, probes| {
+            probes.last_at <= now && now <= probes.last_at.plus(PROBE_EXPIRY_MS)
         });
         let server = to.web_host().map(str::to_owned);
-        let tries = match self.0.get(&server) {
-            Some(tries) if now < tries.last_at.plus(PROBE_INTERVAL_MS) => *tries,
-            before => {
-                let since = before.and_then(|tries| tries.up_since).unwrap_or(now);
+        let probes = match self.0.get(&server) {
+            Some(probes) if now < probes.last_at.plus(PROBE_INTERVAL_MS) => *probes,
+            previous => {
+                let since = previous.and_then(|probes| probes.up_since).unwrap_or(now);
                 let is_up = connect();
                 Probes { last_at: now, up_since: is_up.then_some(since) }
             }
         };
-        self.0.insert(server, tries);
-        tries.up_since.is_some_and(|since| tries.last_at >= since.plus(STEADY_AFTER_MS))
+        self.0.insert(server, probes);
+        probes.up_since.is_some_and(|since| probes.last_at >= since.plus(STEADY_AFTER_MS))
     }
 }
 

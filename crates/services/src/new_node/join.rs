@@ -84,7 +84,8 @@ impl NewNode {
             }
         } else {
             let listen = default_listen(network, &self.public_key);
-            self.finish(network, &self.write_network(network)?, listen, peer.as_slice())?;
+            let file = self.write_network(network)?;
+            self.finish(network, &file, listen, peer.as_slice())?;
         }
 
         let standing = self.standing(network, None, self.is_founder(network));
@@ -184,7 +185,8 @@ impl NewNode {
             // A copy of the key may have joined on another board since the last try.
             self.mark_key_as_used()?;
         }
-        self.finish(network, &self.write_network(network)?, wildcard_endpoint(PORT), peers)
+        let file = self.write_network(network)?;
+        self.finish(network, &file, wildcard_endpoint(PORT), peers)
     }
 
     fn standing(&self, network: &Network, name: Option<Name>, member: bool) -> JoinStanding {
@@ -200,7 +202,7 @@ impl NewNode {
     }
 }
 
-/// The peer that the owner has named comes before those from a file, which may have moved.
+/// Lists the peer that the owner has named first, since the stored peers may have moved.
 fn list_peers(named: Option<HostPort>, stored: &[HostPort]) -> Vec<HostPort> {
     named.iter().chain(stored).take(PEERS_MAX).cloned().collect()
 }

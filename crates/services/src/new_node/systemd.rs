@@ -1,4 +1,5 @@
-//! Tells the node that systemd runs from one in a directory of its own.
+//! Finds out whether a node is the installed service, which systemd runs, or lives in a directory
+//! of its own. The two are started and restarted in different ways.
 
 use std::path::Path;
 use std::process::Command;

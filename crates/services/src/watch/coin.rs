@@ -1,5 +1,5 @@
-//! What is worth a message on a coin's network: only what the owner can do something about, or will
-//! lose something by.
+//! Decides which troubles are worth a message on a coin's network. The owner hears only of those
+//! that the owner can act on, or will lose something by.
 //!
 //! There are hundreds of strangers, so somebody always reboots, or has no power. That shows in each
 //! node's health for some minutes, but costs nobody else anything: shares are counted by rounds, and

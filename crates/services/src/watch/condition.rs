@@ -42,7 +42,8 @@ use crate::update;
 /// A member is reported when it has not been heard for this long. A new address heals within two
 /// minutes, and the member was last heard up to 20 s before those began.
 pub(super) const ALARM_AFTER_MS: u64 = 145_000;
-/// Reasons that only say that we are cut off. The messages about outages say that better.
+/// Health reasons that only say that we are cut off. They get no alert, since the messages about
+/// outages explain that better.
 const OUTAGE_REASONS: [&str; 4] = ["no_peers", "no_ipv4", "line_down", "members_unreachable"];
 /// After a start, a node needs up to this long to hear from its readers and to miss absent voters.
 const SETTLED_AFTER_MS: u64 = 120_000;
@@ -51,7 +52,7 @@ const SETTLED_AFTER_MS: u64 = 120_000;
 const NOTABLE_DECISION_PERCENT: u64 = 34;
 /// In the subject of a one-off reason, this stands between its code and its text.
 const ONE_OFF_SEPARATOR: char = '\t';
-/// The subject of a notice or poll is this, followed by its id.
+/// The subject of a notice or poll is this prefix, followed by its id.
 const NOTICE_PREFIX: &str = "notice ";
 /// A notice is remembered for as long as any can last, and a week more in case our clock goes back.
 const NOTICE_MEMORY_MS: u64 = (NOTICE_DAYS_MAX + 7) * DAY_MS;
@@ -365,8 +366,9 @@ impl PollFindings {
         outages.max_by_key(|outage| outage.to.since(outage.from.max(since)))
     }
 
-    /// A board knows only roughly when its power failed. The time since which we have missed it is
-    /// better, unless we were out ourselves until then, or it was cut off before its power failed.
+    /// Corrects the start of a member's power cut, since a board knows only roughly when its power
+    /// failed. `missed_since` is more exact, unless we had an outage ourselves until then, or the
+    /// member was already cut off before its power failed.
     pub(super) fn correct_start(
         &self,
         member: &str,
@@ -390,7 +392,7 @@ impl PollFindings {
         PastOutage { from: missed_since, ..outage }
     }
 
-    /// The ended outages of another member, or else our own.
+    /// The ended outages of `member`, or our own if `member` is `None`.
     fn past_outages(&self, member: Option<&str>) -> impl Iterator<Item = PastOutage> {
         let verdicts = self.line.iter().flat_map(|line| &line.verdicts);
         let verdicts = verdicts.filter(move |verdict| match member {
@@ -422,7 +424,7 @@ impl PollFindings {
         if condition.code() == switch_off::OWN_BOARD && self.has_registration_ended() {
             return true;
         }
-        // These must not be sent again just because the node has restarted.
+        // Advice to switch off and open decisions must not be sent again after a node's restart.
         if matches!(condition.event, Event::Over | Event::DecisionOpen) {
             return !self.is_settled;
         }
@@ -476,13 +478,14 @@ impl PollFindings {
             });
         }
         let is_unknown = holder.ledger.height.is_none() || holder.ledger.fresh.is_none();
+        // Each code, with whether its trouble may still hold although the node does not report it.
         let lasting = [
             ("ledger_stale", is_unknown),
             ("row_refused", is_unknown),
             ("registry_full", stage == Stage::Unknown),
             (
                 "registration_refused",
-                stage == Stage::Unknown || stage == Stage::Ended && is_unknown,
+                stage == Stage::Unknown || (stage == Stage::Ended && is_unknown),
             ),
             (
                 "registration_differs",
@@ -638,7 +641,7 @@ fn fetch_line(api: &ApiClient) -> Option<LineDocument> {
     Some(line)
 }
 
-/// A node whose storage has failed can tell only its health. Its first reason is the most exact.
+/// A node whose storage has failed can report only its health. Its first reason is the most exact.
 fn storage_condition(answer: &StatusDocument) -> Option<Condition> {
     let reason = answer.verdict.reasons.first()?;
     (reason.health == Health::StorageFailed).then(|| health_condition(reason, false))
@@ -649,8 +652,8 @@ fn notice_condition(notice: switch_off::Notice) -> Condition {
     Condition { is_certain: true, ..condition }
 }
 
-/// What a coin's maintainers tell or ask. It has no event of its own, since the release before this
-/// one could not read our memory then.
+/// The condition for a notice or a poll of a coin's maintainers. It reuses existing events, since
+/// the previous release could not read a state file with a new one.
 pub(super) fn maintainers_condition(notice: &NoticeText) -> Condition {
     let (event, text) = if notice.answers.is_empty() {
         (Event::Update, format!("Your coin's maintainers say: {}", notice.text))
@@ -703,7 +706,8 @@ pub(super) fn health_condition(reason: &Reason, is_public: bool) -> Condition {
     Condition { is_certain: reason.kind().is_urgent, ..condition }
 }
 
-/// Makes sentences of a text, with `advice` in place of what only helps at a terminal.
+/// Rewrites a text for a reader on a phone: as a sentence, with `advice` in place of the details
+/// that only help at a terminal.
 fn word_for_phone(text: &str, advice: &str) -> String {
     match cut_technical_details(text) {
         None => format_as_sentence(text),

@@ -1,7 +1,8 @@
 //! Keeps the alerts that this board cannot send to its owner, until a reader has sent them.
 //!
-//! A message leaves the outbox for a contact that we cannot reach, so that only one side ever tries
-//! it. It returns if that contact is replaced, or if the readers fail and we may do better by then.
+//! For a contact that we cannot reach, a message is taken out of the outbox, so that we and the
+//! readers never try to send it at the same time. It goes back to the outbox if the owner replaces
+//! that contact, or if the readers have failed and this board may be able to send it by then.
 //! `crates/core/src/homes/delegation.rs` explains how the node asks the readers.
 
 use hypernode_core::homes::alert_limits::RETRY_MS;
@@ -21,9 +22,10 @@ use crate::alerts::outbox::Outbox;
 const WAITING_MAX: usize = 64;
 /// A message about the past is given up after this time. One about the present waits while it holds.
 const PAST_EXPIRY_SECONDS: u64 = 24 * 3_600;
-/// The same for a test, since its owner is waiting for it.
+/// A test is given up after this shorter time, since its owner is waiting for it.
 const TEST_EXPIRY_SECONDS: u64 = 30 * 60;
-/// If neither we nor the readers reach a service, it is probably down, and all its users would ask.
+/// The pause if neither we nor the readers can reach a service. It is long, since the service is
+/// probably down, and all boards that use it would keep asking the readers.
 const SERVICE_DOWN_PAUSE_SECONDS: u64 = 30 * 60;
 
 /// The alerts that wait for a reader, the oldest first.
@@ -137,8 +139,8 @@ impl Delegated {
             if waiting.has_expired(situation) {
                 return false;
             }
-            let is_ours = waiting.may_be_sent_by_us(situation);
-            if is_ours || !contacts.contains(&waiting.alert.contact) {
+            let may_send_ourselves = waiting.may_be_sent_by_us(situation);
+            if may_send_ourselves || !contacts.contains(&waiting.alert.contact) {
                 let condition = waiting.condition.as_deref();
                 outbox.put_back(condition, waiting.message.clone(), &waiting.other_contacts);
                 return false;
@@ -206,7 +208,7 @@ impl Waiting {
 
         // All boards see a notice with the same seal, and must not ask again at the same moment.
         let spread = hash("pause", &[self.alert.contact.as_str().as_bytes()]).leading_u64();
-        let extra_seconds = spread % (self.pause_seconds / 2);
-        self.next_attempt_at = situation.now.plus((self.pause_seconds + extra_seconds) * 1000);
+        let jitter_seconds = spread % (self.pause_seconds / 2);
+        self.next_attempt_at = situation.now.plus((self.pause_seconds + jitter_seconds) * 1000);
     }
 }

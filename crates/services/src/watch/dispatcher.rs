@@ -1,7 +1,7 @@
 //! Decides what is sent, to whom, and when.
 //!
-//! It reads no clock and sends nothing, so a model can run it in virtual time. Times called `now` are
-//! seconds since the service has started, since the clock may be set at any time.
+//! It reads no clock and sends nothing, so a model can run it in virtual time. Times called `now`
+//! count from the start of the service, because the system clock may be set at any time.
 
 use std::path::Path;
 
@@ -31,7 +31,7 @@ pub struct Dispatcher {
     owners: Vec<OwnerDocument>,
     /// What we have sent for other members since the present poll began.
     unreported: SentForOthers,
-    /// What that poll reports. It is reported again unless the node answers.
+    /// What the present poll reports as sent. It is reported again unless the node answers.
     being_reported: SentForOthers,
     /// The contacts to which the readers would write for us. `None` unless the network is a coin's.
     served_contacts: Option<Vec<Contact>>,
@@ -91,7 +91,8 @@ impl Dispatcher {
         self.rest.is_on(now)
     }
 
-    /// Whether the node must be polled at once, or another member would send the same message.
+    /// Whether the node must learn at once what we have sent. Otherwise another member would send
+    /// the same message again.
     pub fn must_report(&self) -> bool {
         !self.unreported.as_watcher.is_empty() || !self.unreported.delegated.is_empty()
     }

@@ -214,7 +214,7 @@ impl Memory {
 
     /// Queues an alarm for each condition that has lasted long enough and is news to the owner.
     fn queue_alarms(&mut self, now: Monotonic, facts: &PollFindings) -> Vec<OwnerMessage> {
-        let before = std::mem::take(&mut self.lasting);
+        let previously_lasting = std::mem::take(&mut self.lasting);
         let mut messages = Vec::new();
         // The alarm about a voided restart names the repair. A second one, about the halt that comes
         // with it, would tell the owner to wait.
@@ -224,7 +224,7 @@ impl Memory {
         for condition in &facts.conditions {
             let event = condition.event;
             let key = condition.key();
-            let begun = before.get(&key).copied().unwrap_or(now);
+            let begun = previously_lasting.get(&key).copied().unwrap_or(now);
             self.lasting.insert(key.clone(), begun);
 
             let grace = if event == Event::CutOff {
@@ -269,7 +269,7 @@ impl Memory {
 
     /// Queues an all-clear for each reported condition that is over, and forgets the condition.
     fn queue_all_clears(&mut self, now: Monotonic, facts: &PollFindings) -> Vec<OwnerMessage> {
-        let before = std::mem::take(&mut self.ending);
+        let previously_ending = std::mem::take(&mut self.ending);
         let mut messages = Vec::new();
 
         for (key, condition) in self.said.clone() {
@@ -293,7 +293,7 @@ impl Memory {
                 || condition.is_one_off()
                 || (condition.event == Event::SealLate && similar.count() > 1);
 
-            let ended_at = before.get(&key).copied().unwrap_or(now);
+            let ended_at = previously_ending.get(&key).copied().unwrap_or(now);
             let to = Timestamp(facts.time.0.saturating_sub(now.since(ended_at)));
             let from = condition.since.map_or(to, Timestamp::from_secs).min(to);
             let member = if condition.event == Event::MemberAway {
@@ -337,7 +337,8 @@ impl Memory {
         messages
     }
 
-    /// Hands the messages that this board cannot send to the readers, and takes back what they do not.
+    /// Hands the messages that this board cannot send to the readers, and takes back the messages
+    /// that the readers are not to send.
     pub(super) fn delegate(&mut self, situation: &Situation) {
         let Memory { outbox, delegated, copies, owner, doubted, .. } = self;
         let time = situation.facts.time;
@@ -399,8 +400,8 @@ impl Memory {
         self.owner.contacts.iter().filter(|contact| contact.is_public()).cloned().collect()
     }
 
-    /// Follows a watcher's test with one of our own, since most alerts take that way. For a contact to
-    /// which only we may write, it is the only one.
+    /// Follows a watcher's test with a test from this board, since most alerts come from this
+    /// board. A contact to which only we may write gets no other test.
     fn pass_on_test(&mut self, facts: &PollFindings) {
         if facts.tested_at == self.tested_at {
             return;
@@ -427,12 +428,12 @@ impl Memory {
     /// One message about all slots that this node has missed since the last poll.
     fn missed_slots_message(&mut self, facts: &PollFindings) -> Option<OwnerMessage> {
         let newest = facts.slots.last().map(|duty| (duty.round, duty.slot));
-        let before = self.slot;
-        self.slot = newest.max(before);
+        let last_checked = self.slot;
+        self.slot = newest.max(last_checked);
         // Slots that were missed before the first poll are not reported.
-        let before = before?;
+        let last_checked = last_checked?;
 
-        let new = facts.slots.iter().filter(|duty| (duty.round, duty.slot) > before);
+        let new = facts.slots.iter().filter(|duty| (duty.round, duty.slot) > last_checked);
         // A node that may not sign yet, as after a restore, says so in its health.
         let new = new.filter(|duty| duty.missed != Some(MissReason::SignState));
         // Among friends, a block that loses against another costs nothing.
@@ -443,7 +444,7 @@ impl Memory {
             })
         });
         let missed: Vec<_> = new.filter_map(|duty| Some((duty, duty.missed?))).collect();
-        let (last, why) = missed.last()?;
+        let (last_missed, why) = missed.last()?;
 
         // In a standstill turns fail for lack of peers, and the standstill has its own alert.
         let is_standstill =
@@ -456,7 +457,7 @@ impl Memory {
             1 => "its turn".to_owned(),
             count => format!("{count} turns, the last one"),
         };
-        let detail = match find_turn(facts, last) {
+        let detail = match find_turn(facts, last_missed) {
             Some(turn) => {
                 let lost =
                     if turn.outcome == TurnOutcome::Lost { "its block was lost, as " } else { "" };

@@ -53,7 +53,7 @@ pub(super) struct NoticeTimer {
 impl NoticeTimer {
     /// The messages to send now. The node asks for each until it is reported as sent.
     pub(super) fn due(&mut self, now: Monotonic, facts: &PollFindings) -> Vec<Envelope> {
-        let before = std::mem::take(&mut self.asked_since);
+        let previously_asked = std::mem::take(&mut self.asked_since);
         self.away_since
             .retain(|member, _| !facts.node_answered || facts.find_owner(member).is_some());
 
@@ -63,7 +63,7 @@ impl NoticeTimer {
                 continue;
             }
             let source = Source::Notice(notice.public_key, notice.event);
-            let asked_before = before.iter().find(|(asked, _)| *asked == source);
+            let asked_before = previously_asked.iter().find(|(asked, _)| *asked == source);
             let since = asked_before.map_or(now, |(_, since)| *since);
             self.asked_since.push((source, since));
             if notice.event == Occasion::Away {
@@ -172,7 +172,8 @@ impl OwnOutages {
         }
 
         // Wait for the watchers, so that the owner does not hear the same from them and from us.
-        let waited_ms = now.since(*self.waiting_since.get_or_insert(now));
+        let waiting_since = *self.waiting_since.get_or_insert(now);
+        let waited_ms = now.since(waiting_since);
         let has_heard_watchers =
             waited_ms.min(now.since(self.last_isolated_at)) >= WATCHERS_NEWS_MS;
         let is_due = if has_open_alarm {

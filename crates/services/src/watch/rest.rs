@@ -20,7 +20,8 @@ use crate::alerts::message::Event;
 
 /// The time between two polls of the node, unless the service rests.
 pub const POLL_INTERVAL: Duration = Duration::from_secs(5);
-/// The same during a rest. The node relies on a service for three minutes after a poll.
+/// The time between two polls during a rest. The node relies on a service for three minutes after
+/// a poll.
 const REST_SECONDS: u64 = 120;
 /// A rest begins this long after the last change, when the usual grace period is over.
 const REST_AFTER_MS: u64 = ALERT_GRACE_MS + 2 * POLL_INTERVAL.as_secs() * 1000;
@@ -29,7 +30,7 @@ const REST_AFTER_MS: u64 = ALERT_GRACE_MS + 2 * POLL_INTERVAL.as_secs() * 1000;
 #[derive(Default)]
 pub(super) struct Rest {
     situation: Option<Situation>,
-    /// When that was first found.
+    /// When `situation` was first found.
     since: Monotonic,
 }
 
@@ -44,7 +45,7 @@ struct Situation {
 pub(super) struct Changes(Receiver<()>);
 
 impl Rest {
-    /// Takes the findings of a poll, after which so many messages still wait to be sent.
+    /// Takes the findings of a poll, and the number of messages that still wait to be sent.
     pub(super) fn update(
         &mut self,
         now: Monotonic,
@@ -80,10 +81,10 @@ impl Changes {
         let (wake, changes) = channel::bounded(1);
         smol::unblock(move || {
             while !wake.is_closed() {
-                let mut last = None;
+                let mut last_digest = None;
                 let _: CommandError = api.follow_health(REST_SECONDS, sends_alerts, |event| {
-                    if last != Some(event.digest) {
-                        last = Some(event.digest);
+                    if last_digest != Some(event.digest) {
+                        last_digest = Some(event.digest);
                         // A full channel wakes the service already.
                         let _ = wake.try_send(());
                     }

@@ -15,7 +15,7 @@ pub struct SideAlerts {
     /// Starts its worker with a client of the node, if we can send alerts and the node is on this
     /// machine. The flag says whether the node itself has started the service.
     pub start_worker: fn(ApiClient, bool) -> Result<WorkerChannels, CommandError>,
-    /// Takes the worker's place otherwise. Its messages are only printed.
+    /// Is used if no worker can be started. Its messages are only printed.
     pub poll_changes: ChangePoll,
 }
 
