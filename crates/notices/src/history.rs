@@ -16,7 +16,7 @@ use hypernode_core::types::network::Network;
 
 use crate::notice::{DECLINE_TOPIC, LIST_TOPIC, ListNote, Notice, ReaderStatement, TOPIC};
 
-/// A reader stands behind a notice only by one of so many newest statements, as in release 0.8.0.
+/// Only this many of a reader's newest statements can support a notice, as in release 0.8.0.
 pub const STATEMENTS_IN_FORCE: usize = 64;
 /// How many of a reader's records of each topic are kept. Older statements only tell since when it
 /// has stood behind a notice.
@@ -91,7 +91,8 @@ impl History {
         History::read_up_to(db, node, readers, node.sealed_height())
     }
 
-    /// Also what is not sealed yet, so that a second reader need not wait a round to confirm it.
+    /// Like [`Self::read_sealed`], but with the records that are not sealed yet, so that a second
+    /// reader need not wait a round to confirm a notice.
     pub fn read_newest(db: &dyn DbView, node: &Node, readers: &Readers, now: Timestamp) -> History {
         let mut history = History::read_up_to(db, node, readers, tip_height(db));
         for (number, topic, content) in node.unsealed_records() {
@@ -100,8 +101,8 @@ impl History {
         history
     }
 
-    /// Adds a record with the time of its block. One of another topic, or one that is here already,
-    /// changes nothing.
+    /// Adds a record with the time of its block. A record of another topic, or one that is here
+    /// already, changes nothing.
     pub fn add(
         &mut self,
         reader: PublicKey,
@@ -145,7 +146,8 @@ impl History {
                 let sender = Some(network.address_of(reader));
                 let filter = Filter { topic: Some(topic.to_owned()), prefix: None, sender };
                 let search = RecordSearch::new(db, node, &filter);
-                for record in search.read_newest(lowest, highest, count).0 {
+                let (records, _) = search.read_newest(lowest, highest, count);
+                for record in records {
                     let at = record.timestamp.unwrap_or_default();
                     history.add(*reader, record.number, topic, &record.content, at);
                 }

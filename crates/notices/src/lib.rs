@@ -4,8 +4,8 @@
 //! this package ignores it. Nothing is stored: each board works it out from its sealed chain and the
 //! present readers, so all boards agree. It does no IO and reads no clock.
 //!
-//! `notice` has the records, `standing` says which count, `orders` what a node writes, and `count`
-//! adds up a poll's answers.
+//! `notice` defines the records, `standing` says which notices count, `requests` decides what a
+//! node writes, and `count` adds up a poll's answers.
 
 #![warn(clippy::float_arithmetic, reason = "floats differ between machines")]
 #![warn(unreachable_pub)]

@@ -26,21 +26,21 @@ pub fn list_changes(
         let counts = new.is_some_and(Posting::counts);
         // Boards of 0.8.0 ask only whether more than half of the present readers stand behind it.
         let had_majority = old.is_some_and(|old| old.readers.len() >= before.needed);
-        let standing = new.map_or(0, |new| new.readers.len());
-        let has_majority = standing >= after.needed;
+        let supporters = new.map_or(0, |new| new.readers.len());
+        let has_majority = supporters >= after.needed;
 
         let (effect, missing) = if counted && !counts {
             (ListEffect::Ends, new.map_or(after.needed, |new| new.missing(after.needed)))
         } else if counts && !counted {
             (ListEffect::Appears, 0)
         } else if counts && had_majority && !has_majority {
-            (ListEffect::EndsOnOldBoards, after.needed - standing)
+            (ListEffect::EndsOnOldBoards, after.needed - supporters)
         } else if !counts && !had_majority && has_majority {
             (ListEffect::AppearsOnOldBoards, 0)
         } else {
             continue;
         };
-        let can_confirm = standing > 0 && next.keys.len() > 1;
+        let can_confirm = supporters > 0 && next.keys.len() > 1;
         changes.push(NoticeChange { notice: NoticeText::of(notice), effect, missing, can_confirm });
     }
     changes

@@ -10,11 +10,11 @@ use serde::{Deserialize, Serialize};
 
 /// The topic of the readers' statements.
 pub const TOPIC: &str = "hypernode.notice";
-/// The topic of [`ListNote`]s. Release 0.8.0 reads neither this nor the next.
+/// The topic of [`ListNote`]s. Release 0.8.0 reads neither this topic nor [`DECLINE_TOPIC`].
 pub const LIST_TOPIC: &str = "hypernode.notice/list";
 /// The topic under which a reader writes the id of a notice that it will not confirm.
 pub const DECLINE_TOPIC: &str = "hypernode.notice/decline";
-/// The topic of a poll's answers is this, followed by the poll's id.
+/// The topic of a poll's answers is this prefix, followed by the poll's id.
 const ANSWER_TOPIC_PREFIX: &str = "hypernode.poll/";
 
 /// A notice fits a message on a phone.
@@ -25,7 +25,8 @@ pub const ANSWER_CHARS_MAX: usize = 40;
 pub const ANSWERS_MAX: usize = 5;
 /// The longest that a notice is shown.
 pub const NOTICE_DAYS_MAX: u64 = 90;
-/// The longest that a poll is open. With the week before it, that is less than boards keep.
+/// The longest that a poll is open. Boards keep their records for longer than this time and the
+/// week before it together.
 pub const POLL_DAYS_MAX: u64 = 14;
 
 /// A text for all holders. Readers agree on one by writing equal values.

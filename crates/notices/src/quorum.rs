@@ -1,13 +1,13 @@
 //! Says how many readers were needed when one of them posted a notice.
 //!
-//! If only the present readers decided that, an added reader would end what counts, and a removed
-//! one would bring back what was withdrawn. But a trust list has no date, and a board that joins
-//! late may never learn the first readers. So each reader notes on the chain which list it follows,
-//! and its post is judged by that list.
+//! If only the present readers decided that, adding a reader would end notices that count, and
+//! removing one would bring back notices that were withdrawn. But a trust list has no date, and a
+//! board that joins late may never learn the first readers. So each reader notes on the chain which
+//! list it follows, and its post is judged by that list.
 //!
-//! A note bears only on its writer's own posts, so one stolen reader gains nothing by a false one.
-//! Two could claim a list under which two were enough. The others' notes refute that: they say what
-//! each list needed, and when it was replaced.
+//! A note applies only to its writer's own posts, so one stolen reader gains nothing by a false
+//! note. Two stolen readers could claim a list under which two were enough. The other readers'
+//! notes refute that: they say how many readers each list needed, and when it was replaced.
 
 use std::collections::BTreeMap;
 
@@ -55,8 +55,8 @@ impl<'a> Quorums<'a> {
         quorums
     }
 
-    /// How many readers the post with this number needed, if it was made under an earlier list. The
-    /// present list judges all others, and those of a reader that writes no notes.
+    /// How many readers the post with this number needed, if it was made under an earlier list.
+    /// `None` if the present list judges the post, as it does if the reader writes no notes.
     pub(crate) fn needed_earlier(&self, log: &Log, number: u64, at: Timestamp) -> Option<usize> {
         // A reader's first note also stands for what it had posted with release 0.8.0.
         let before = log.notes().take_while(|(noted, ..)| *noted < number).last();
@@ -80,10 +80,12 @@ impl<'a> Quorums<'a> {
     }
 }
 
+/// The highest number of readers that this reader's notes say `list` needed.
 fn claim_for(log: &Log, list: u32) -> Option<usize> {
     log.notes().filter(|(_, note, _)| note.list == list).map(|(_, note, _)| note.needed).max()
 }
 
+/// When this reader first noted a later list than `list`.
 fn left_at(log: &Log, list: u32) -> Option<Timestamp> {
     log.notes().find(|(_, note, _)| note.list > list).map(|(.., at)| at)
 }

@@ -1,4 +1,4 @@
-//! Why an order about a notice is refused, and what to do about it.
+//! Why a request about a notice is refused, and what to do about it.
 
 use hypernode_core::types::clock::Timestamp;
 use hypernode_units::date::format_to_second;

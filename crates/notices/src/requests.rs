@@ -1,7 +1,8 @@
 //! Decides what a node writes for a request, and what a reader writes by itself.
 //!
-//! A reader tries its records on the boards' own rule before it writes them. It writes nothing that
-//! it has said already, and repeats a post that its next record would push out.
+//! Before a reader writes its records, it checks their effect with the rule that boards apply. It
+//! writes nothing that it has said already. Only its newest statements are in force, so it repeats
+//! a post that its next record would push out of them.
 
 use hypernode_core::types::clock::{Clock, DAY_MS, Round, Timestamp};
 use hypernode_core::types::key::PublicKey;
@@ -121,8 +122,9 @@ impl ReaderView {
         Ok(Decision { id, records: self.records })
     }
 
-    /// What a reader writes by itself: which list it follows, once that matters. If fewer readers
-    /// are needed now, it also repeats what counts, so that these fewer are enough for it too.
+    /// The records that a reader writes without a request. It notes which trust list it follows,
+    /// once that matters. If fewer readers are needed now, it also posts again the notices that
+    /// count, so that the lower number applies to them too.
     pub fn keep_up(mut self) -> Vec<Draft> {
         let has_postings = !self.postings.current(self.now).is_empty();
         let needs_more_than_two = self.readers.list > 0 && self.readers.needed() > 2;
@@ -148,7 +150,7 @@ impl ReaderView {
         self.postings.is_waiting_for(posting, &self.own, self.now)
     }
 
-    /// For one that lacks readers: why it is too late, or why this reader could not confirm it.
+    /// For a notice that lacks readers: why it is too late, or why this reader cannot confirm it.
     pub fn find_refusal(&self, posting: &Posting) -> Option<Refusal> {
         let refusal = self.check_confirmation(&posting.notice).err()?;
         let can_help = posting.gains_from(&self.own, self.postings.needed);
@@ -169,7 +171,8 @@ impl ReaderView {
             return Err(Refusal::TooLateToShow);
         }
 
-        // What waits takes a place only if it is ours, so that a stolen reader can take none.
+        // A notice that waits for readers takes a place only if we have posted it. So a stolen
+        // reader cannot use up the places.
         let mut others = self.list_own_or_counting();
         others.retain(|other| other.notice != *notice && !self.is_own_twin(other, notice));
         if others.len() >= SHOWN_MAX {
@@ -195,7 +198,7 @@ impl ReaderView {
         Notice { text: tidy_text(text), ends_at: ends_at.unwrap_or(default_end), poll }
     }
 
-    /// The notice that a post means: one with its words and its end that is there, or the new one.
+    /// The notice that a post means: an existing one with the same words and end, or else `new`.
     fn find_meant(&self, new: Notice, has_end: bool, is_exact: bool) -> Result<Notice, Refusal> {
         let clock = &self.history.clock;
         new.check(self.now, clock).map_err(|error| Refusal::Invalid(error.to_string()))?;
@@ -240,7 +243,8 @@ impl ReaderView {
         })
     }
 
-    /// If two readers have posted the same at one time, both go on with the notice of the lower id.
+    /// Confirms a notice. If two readers have posted the same words at the same time, both go on
+    /// with the notice that has the lower id.
     fn confirm(&mut self, id: &str) -> Result<(), Refusal> {
         let posting = self.find(id)?.clone();
         let mut twins = Vec::new();

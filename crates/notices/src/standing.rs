@@ -1,8 +1,8 @@
-//! Decides which notices count: those behind which more than half of the readers have stood, as
-//! long as so many of them still do.
+//! Decides which notices count. A notice counts once more than half of the readers have posted it,
+//! and for as long as that many of them have not withdrawn it.
 //!
 //! So one stolen server can tell holders nothing, and what it has written ends with its removal.
-//! `quorum` says how many were more than half at the time of each post.
+//! The readers can change, so `quorum` says how many were needed at the time of each post.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +16,8 @@ use crate::history::{History, Log, Readers, Statement};
 use crate::notice::Notice;
 use crate::quorum::Quorums;
 
-/// A reader confirms no notice beyond so many open ones. Ended polls fill the places that are left.
+/// A reader confirms no further notice while this many are open. Ended polls fill the places that
+/// are left.
 pub const SHOWN_MAX: usize = 8;
 /// A reader confirms no poll beyond so many open ones, and a board counts no more at a time. Each
 /// count takes memory for every member.
@@ -57,7 +58,8 @@ pub struct Support {
 }
 
 impl Posting {
-    /// Whether there are enough readers who each, at their time, needed no more than are there.
+    /// Whether the notice has enough readers: for some quorum of two or more, at least that many of
+    /// its readers have posted it at a time when that quorum was enough.
     pub fn counts(&self) -> bool {
         (2..=self.readers.len()).any(|quorum| self.readers_content_with(quorum) >= quorum)
     }
@@ -108,8 +110,8 @@ impl Postings {
 
     /// The notices that count and are not over at this time, the one that ends last first.
     ///
-    /// Each reader keeps to [`SHOWN_MAX`], but a stolen one could confirm all that waits on the
-    /// others. So there is room for that too, and it can push out nothing.
+    /// Each reader keeps to [`SHOWN_MAX`], but a stolen reader could confirm every notice that the
+    /// others have posted. So there is room for all of those, and none can push out another.
     pub fn shown(&self, now: Timestamp) -> Vec<&Notice> {
         let mut shown = Vec::new();
         for posting in self.current(now).into_iter().filter(|posting| posting.counts()) {
@@ -122,7 +124,7 @@ impl Postings {
         shown
     }
 
-    /// Like [`Self::shown`], with those that lack readers.
+    /// Like [`Self::shown`], but also with the notices that lack readers.
     pub fn current(&self, now: Timestamp) -> Vec<&Posting> {
         let mut current = Vec::new();
         for posting in self.by_id.values() {
@@ -140,7 +142,8 @@ impl Postings {
         self.current(now).into_iter().find(|posting| posting.id == id)
     }
 
-    /// Those that lack this reader, that nobody has withdrawn, and that it has not declined.
+    /// The notices that wait for this reader: they do not count yet, nobody has withdrawn them,
+    /// and this reader has not declined them.
     pub fn waiting_for(&self, reader: &PublicKey, now: Timestamp) -> Vec<&Posting> {
         let mut waiting = self.current(now);
         waiting.retain(|posting| self.is_waiting_for(posting, reader, now));

@@ -18,7 +18,7 @@ fn break_link(word: &str) -> String {
     for (at, character) in characters.iter().enumerate() {
         let before = &characters[..at];
         let after = characters.get(at + 1);
-        let joins = after.is_some_and(|after| match character {
+        let could_form_link = after.is_some_and(|after| match character {
             '@' => after.is_alphanumeric(),
             // A time of day has only digits before its colon.
             ':' => before.iter().any(|earlier| earlier.is_alphabetic()),
@@ -26,7 +26,7 @@ fn break_link(word: &str) -> String {
             _ => false,
         });
 
-        if joins {
+        if could_form_link {
             shown.extend(['[', *character, ']']);
         } else {
             shown.push(*character);

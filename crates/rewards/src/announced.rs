@@ -104,8 +104,9 @@ impl AnnouncementsDocument {
         let mut views = TwoViews::read_sealed(db, node, tracker);
         let lacking_by_seal = views.list_lacking().len();
         if is_reader(node) {
+            let is_by_reader = true;
             for statement in list_unsealed(node, payout::TOPIC).filter_map(Statement::parse) {
-                views.apply(statement, UNSEALED, true);
+                views.apply(statement, UNSEALED, is_by_reader);
             }
         }
 

@@ -17,13 +17,15 @@ use super::payout::{PayoutReport, Statement};
 use super::unit::unit_of;
 use crate::records::KnownReaders;
 
-/// Ten years of daily payouts. Older ones are added up.
+/// The most entries in the book, enough for ten years of daily payouts. Older ones are added up.
 pub(super) const ENTRIES_MAX: usize = 3_700;
-/// A backup has two digits for each byte, and the API takes a file of 512 KiB.
+/// The largest book in a backup. A backup has two digits for each byte, and the API takes a file of
+/// 512 KiB.
 const BACKUP_BYTES_MAX: usize = 200_000;
-/// A payout to thousands has several parts, each in a transaction.
+/// The most transactions that an entry keeps. A payout to thousands of payees takes several.
 const TRANSACTIONS_MAX: usize = 5;
-/// The start and the end of a period that is not reported yet, and one to spare.
+/// The most readings of share counters: for the start and the end of a period that is not reported
+/// yet, and one to spare.
 const READINGS_MAX: usize = 3;
 /// The counters of a reward address with more boards would make the backup too large.
 const BOARDS_PER_READING_MAX: usize = 100;

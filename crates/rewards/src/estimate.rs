@@ -12,7 +12,7 @@ use crate::figures::FiguresDocument;
 use crate::plan::ExpectedPeriod;
 use crate::tracker::HolderView;
 
-/// More digits would promise too much.
+/// The significant digits of an estimate. More would promise too much.
 const DIGITS: u32 = 3;
 
 /// An amount of shares or of weight: that of the holder's reward address, and that of all members.
@@ -22,7 +22,8 @@ struct Portion {
     all: u64,
 }
 
-/// In the coin's smallest units. `None` if the holder earns nothing, or the plan names no amount.
+/// Estimates the holder's part of the payout for `period`, in the coin's smallest units. `None` if
+/// the holder earns nothing, or the plan names no amount.
 pub fn estimate_part(
     view: &HolderView<'_>,
     period: &ExpectedPeriod,
@@ -121,7 +122,8 @@ pub(super) fn round_roughly(units: u64) -> u64 {
     units.saturating_add(step / 2) / step * step
 }
 
-/// A heartbeat may slip into the next round, so two rounds count.
+/// Whether a member was heard in one of the last two sealed rounds. Two count, since a heartbeat
+/// may slip into the next round.
 pub fn was_heard_lately(node: &Node, address: &Address) -> bool {
     let state = node.sealed_state();
     // Founders count as heard at genesis, whether or not they have ever run.

@@ -40,7 +40,7 @@ impl FromStr for TaxLayout {
 }
 
 impl PayoutsDocument {
-    /// Ends with a newline. Days are in UTC.
+    /// The file for spreadsheets, which ends with a newline. Days are in UTC.
     pub fn to_csv(&self) -> String {
         let unknown_past =
             self.income.known_since.map(|since| self.make_row_of_unknown_past(since));

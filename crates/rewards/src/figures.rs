@@ -317,7 +317,7 @@ impl<'a> CountedRounds<'a> {
         }
     }
 
-    /// The rounds of the period in which this was a member, up to `until`.
+    /// How many rounds of the period count for this member, up to `until`.
     fn of_member(&self, member: &MemberFigures, until: Round) -> u64 {
         let (from, last) = self.period;
         let up_to_end =

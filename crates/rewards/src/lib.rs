@@ -1,6 +1,6 @@
 //! Who has earned what, and who was paid. It owns shares, plans, reports and a holder's books.
 //!
-//! It does no IO and reads no clock: it gets a node and a reader of its database, and returns values.
+//! It does no IO and reads no clock: it gets a node and a view of its database, and returns values.
 //! It has no key to coins either. `hypernode-wallet` pays, by what is computed here.
 //!
 //! 1. `figures` counts each member's shares in a period, and `registrations` finds those who had

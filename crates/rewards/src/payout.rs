@@ -376,7 +376,8 @@ pub(super) fn parse_units(text: &str) -> Option<u64> {
     units_of_decimal(text)?.try_into().ok()
 }
 
-/// What each reward address gets of a total, in the smallest units. None gets zero.
+/// What each reward address gets of a total, in the smallest units. Addresses that get nothing are
+/// left out.
 pub fn sum_by_address(total: u64, payees: &[FigureDocument]) -> BTreeMap<&str, u64> {
     let shares = Vec::from_iter(payees.iter().map(|payee| payee.shares));
     let mut sums = BTreeMap::new();
@@ -424,10 +425,10 @@ pub fn split_proportionally(total: u64, shares: &[u64]) -> Vec<u64> {
         .map(|share| u64::try_from(multiply(total, *share) / all).expect("a part of a u64"))
         .collect();
 
-    let left = total - parts.iter().sum::<u64>();
-    let mut order: Vec<usize> = (0..shares.len()).collect();
-    order.sort_by_key(|at| (Reverse(multiply(total, shares[*at]) % all), *at));
-    for at in order.into_iter().take(usize::try_from(left).unwrap_or(usize::MAX)) {
+    let leftover = total - parts.iter().sum::<u64>();
+    let mut by_claim: Vec<usize> = (0..shares.len()).collect();
+    by_claim.sort_by_key(|at| (Reverse(multiply(total, shares[*at]) % all), *at));
+    for at in by_claim.into_iter().take(usize::try_from(leftover).unwrap_or(usize::MAX)) {
         parts[at] += 1;
     }
     parts

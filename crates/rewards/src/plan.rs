@@ -1,7 +1,7 @@
 //! The maintainers' plan for payouts, and when the next one is expected.
 //!
-//! A timer that is dead cannot say so. But every node knows the plan and the last report, so each
-//! can tell when a payout is overdue, whatever the cause.
+//! If the timer that pays has died, it cannot report that itself. But every node knows the plan and
+//! the last report, so each can tell when a payout is overdue, whatever the cause.
 
 use hypernode_core::node::Node;
 use hypernode_core::search::record::{NewRecord, RecordDocument};
@@ -20,8 +20,8 @@ pub const TOPIC: &str = "payout-plan";
 pub const STEPS_MAX: usize = 100;
 const TICKER_CHARS_MAX: usize = 10;
 const HOUR_MS: u64 = 3_600_000;
-/// A payout must be sent, become final and be reported in a sealed round. On Bismuth, sending to
-/// 4,096 payees alone takes seven hours.
+/// How many rounds after its period a payout is overdue. It must be sent, become final and be
+/// reported in a sealed round. On Bismuth, sending to 4,096 payees alone takes seven hours.
 const GRACE_ROUNDS: u64 = 18;
 /// The timer and the coin's blocks are no faster in a rehearsal with short rounds.
 const GRACE_MS_MIN: u64 = HOUR_MS;
@@ -239,7 +239,7 @@ impl PayoutSchedule {
         after_report.max(self.plan.as_ref().map(|plan| plan.first_round))
     }
 
-    /// `None` without a plan.
+    /// When the plan expects the next payout. `None` without a plan.
     pub fn next_payout(
         &self,
         clock: &Clock,

@@ -26,7 +26,7 @@ pub const BYTES_PER_MEMBER: usize = LATEST_KEPT * size_of::<(PayeeKey, u64)>();
 /// Stands for a reward address, whose whole bytes would take more memory than the amounts.
 type PayeeKey = [u8; 8];
 
-/// The latest period first.
+/// The last payouts with their amounts, the latest period first.
 #[derive(Default)]
 pub struct PublicPayouts(Vec<WorkedOutPayout>);
 
@@ -166,7 +166,7 @@ impl WorkedOutPayout {
 
     fn describe(&self, network: &Network) -> PublicPayout {
         let PayoutReport { from, to, ref amount, ref transactions, .. } = self.report;
-        let has_many =
+        let has_transaction_per_payee =
             !transactions.is_empty() && find_shared_transactions(transactions).is_empty();
         PublicPayout {
             from,
@@ -178,7 +178,7 @@ impl WorkedOutPayout {
             reported_at: self.report.first_reported_at,
             mined_at: self.report.mined_at,
             transaction: transactions.first().cloned(),
-            data: has_many.then(|| format_mark(network, from, to)),
+            data: has_transaction_per_payee.then(|| format_mark(network, from, to)),
         }
     }
 }

@@ -96,7 +96,8 @@ impl KnownReaders {
             records.extend(found);
         }
 
-        // An older record of one reader may have been withdrawn by one that was not read.
+        // Where one reader's records are cut off, the others' older records are dropped too. A
+        // record that was not read may have withdrawn them.
         records.retain(|record| record.height >= complete_from);
         records.sort_by_key(|record| (record.height, record.number));
         records

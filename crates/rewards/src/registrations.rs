@@ -91,10 +91,10 @@ impl RegistrationsDocument {
         for (node, (first, last)) in earners {
             let own = spans.get(node.as_str()).map_or(&[][..], Vec::as_slice);
             let mut ranges: Vec<(Round, Round)> = Vec::new();
-            let mut next = from;
+            let mut next_begin = from;
             for seal in &self.seals {
-                let begin = next;
-                next = seal.round.next();
+                let begin = next_begin;
+                next_begin = seal.round.next();
                 if !(*first..=*last).contains(&seal.round) {
                     continue;
                 }

@@ -23,7 +23,8 @@ use crate::figures::FigureDocument;
 use crate::plan::{self, PayoutSchedule, PlanRecord};
 use crate::records::{StandingReports, list_readers, parse_statement};
 
-/// Each takes a pass over the seals of its period, and the node has only one thread.
+/// The most parts that one step works out. Each takes a pass over the seals of its period, and the
+/// node has only one thread.
 const PARTS_PER_STEP_MAX: usize = 8;
 /// How many of each reader's newest plans are read, since some may be malformed or lack the ticker.
 const PLANS_PER_READER: usize = 6;

@@ -446,8 +446,8 @@ impl SshSection {
         // too, and sshd skips those that are no keys.
         let has_key = keys.lines().any(ssh_key::is_valid);
         let takes_password = self.password_authentication && accounts.has_password;
-        let has_only_bad_keys = !has_key && !self.authorized_keys.is_empty();
-        if has_only_bad_keys || (!has_key && !takes_password) {
+        let needs_key = !self.authorized_keys.is_empty() || !takes_password;
+        if needs_key && !has_key {
             return Err(SectionError::NoPublicKey);
         }
 
