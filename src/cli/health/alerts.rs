@@ -1,5 +1,5 @@
-//! Whether anybody would tell the owner when something is wrong, in the words of `status` and
-//! `check`.
+//! Says whether anybody would alert the owner when something is wrong. `status` and `check` both
+//! show these findings.
 
 use hypernode_cli_support::check::{Finding, Level};
 use hypernode_cli_support::text::advice::START_WATCH_COMMAND;
@@ -98,7 +98,8 @@ fn describe_watchers(status: &Status, alerts: &AlertStatus) -> String {
     }
 }
 
-/// Says why no member watches. On a public network the owner neither knows them nor can ask them.
+/// Says why no member watches this board. The advice differs on a public network, where the owner
+/// does not know the other members and cannot ask them.
 fn explain_no_watchers(status: &Status, alerts: &AlertStatus) -> Finding {
     let is_public = status.ledger.is_some();
     let unable = alerts.cannot_send.join(", ");
@@ -131,9 +132,10 @@ fn explain_no_watchers(status: &Status, alerts: &AlertStatus) -> Finding {
         unwatched_warning(none_found)
             .with_action("if this lasts, ask the coin's maintainers to look at their readers")
     } else if status.peers.masternodes == 0 {
-        let advice = match (status.masternode, status.peers.to_dial) {
-            (true, 0) => "if this is the only board so far, invite a friend",
-            _ => "`hypernode members` shows who is away",
+        let advice = if status.masternode && status.peers.to_dial == 0 {
+            "if this is the only board so far, invite a friend"
+        } else {
+            "`hypernode members` shows who is away"
         };
         unwatched_warning("no other member is connected").with_action(advice)
     } else {

@@ -107,13 +107,14 @@ impl Duties {
 
         let answer =
             Answer { masternode, will_forge, forged, missed, recent, why_unsigned, idle_ms, turns };
-        let most = if self.all || !out.is_terminal() { usize::MAX } else { SHOWN_OF_A_KIND };
+        let per_kind_max =
+            if self.all || !out.is_terminal() { usize::MAX } else { SHOWN_OF_A_KIND };
         let caveat = if may_change && !answer.will_forge.is_empty() {
             "The node lacks the newest seal, so its coming turns may still change.\n"
         } else {
             ""
         };
-        let text = format!("{caveat}{}", answer.text(time, most, out.style()));
+        let text = format!("{caveat}{}", answer.text(time, per_kind_max, out.style()));
         out.report(global.json, "duties", &answer, &text)
     }
 }
@@ -174,16 +175,17 @@ pub(super) fn describe_counts(duties: &Report, turns: Option<&TurnsDocument>) ->
     )
 }
 
-/// Lists past turns, the newest first: at `most` so many that have failed, and as many others.
+/// Lists past turns, the newest first: up to `per_kind_max` that have failed, and as many others.
 pub(super) fn list_turns(
     duties: &Report,
     turns: Option<&TurnsDocument>,
-    most: usize,
+    per_kind_max: usize,
     width: usize,
     style: Style,
 ) -> Vec<String> {
     let Some(turns) = turns else {
-        return duties.recent.iter().rev().take(most).map(|duty| duty_line(duty, style)).collect();
+        let newest = duties.recent.iter().rev().take(per_kind_max);
+        return newest.map(|duty| duty_line(duty, style)).collect();
     };
 
     let mut failed = 0;
@@ -192,7 +194,7 @@ pub(super) fn list_turns(
     for turn in turns.recent.iter().rev() {
         let seen = if turn.has_failed() { &mut failed } else { &mut others };
         *seen += 1;
-        if *seen <= most {
+        if *seen <= per_kind_max {
             lines.push(turn_line(turn, width, style));
         }
     }
@@ -228,10 +230,10 @@ fn duty_line(duty: &Duty, style: Style) -> String {
 }
 
 impl Answer {
-    /// Lists at `most` so many turns of each kind: to come, failed, and others.
-    fn text(&self, now: Timestamp, most: usize, style: Style) -> String {
+    /// Lists up to `per_kind_max` turns of each kind: to come, failed, and others.
+    fn text(&self, now: Timestamp, per_kind_max: usize, style: Style) -> String {
         let mut lines = Vec::new();
-        for ToCome { round, slot, starts_at, beat } in self.will_forge.iter().take(most) {
+        for ToCome { round, slot, starts_at, beat } in self.will_forge.iter().take(per_kind_max) {
             let when = match starts_at.since(now) {
                 0 => style.bold("now"),
                 ms => format!("in {}", words(ms)),
@@ -266,9 +268,9 @@ impl Answer {
         };
         lines.push(format!("since start  {}", describe_counts(&duties, self.turns.as_ref())));
 
-        let past = list_turns(&duties, self.turns.as_ref(), most, COLUMNS, style);
+        let past = list_turns(&duties, self.turns.as_ref(), per_kind_max, COLUMNS, style);
         let left_out = self.recent.len().saturating_sub(past.len())
-            + self.will_forge.len().saturating_sub(most);
+            + self.will_forge.len().saturating_sub(per_kind_max);
         lines.extend(past);
         if left_out > 0 {
             lines.push(style.dim(format_args!("`hypernode duties --all` lists {left_out} more.")));

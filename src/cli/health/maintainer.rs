@@ -39,10 +39,12 @@ impl Maintainer {
 
 fn print_needs(screen: &MaintainerDocument, out: &mut Output) -> Result<(), CommandError> {
     let style = out.style();
-    let headline = match (screen.needs.is_empty(), screen.unknown.is_empty()) {
-        (true, true) => style.good(&screen.headline),
-        (true, false) => style.bold(&screen.headline),
-        (false, _) => style.warn(&screen.headline),
+    let headline = if !screen.needs.is_empty() {
+        style.warn(&screen.headline)
+    } else if !screen.unknown.is_empty() {
+        style.bold(&screen.headline)
+    } else {
+        style.good(&screen.headline)
     };
     out.line(format_args!("{}: {headline}", screen.network))?;
 
@@ -70,10 +72,11 @@ fn list_figures(screen: &MaintainerDocument) -> Vec<(&'static str, String)> {
         Some(_) | None => String::new(),
     };
 
-    let all: u64 = screen.versions.iter().map(|share| share.weight).sum();
+    let total_weight: u64 = screen.versions.iter().map(|share| share.weight).sum();
     let versions =
         screen.versions.iter().map(|share| format!("{} has {}", share.version, share.weight));
-    let versions = format!("Of a weight of {all}, {}.", Vec::from_iter(versions).join(", "));
+    let versions =
+        format!("Of a weight of {total_weight}, {}.", Vec::from_iter(versions).join(", "));
 
     let mut figures = vec![
         ("owed", describe_amount(owed.amount.as_deref(), unit, &owed.message)),

@@ -196,9 +196,9 @@ fn add_link_token(
         .iter()
         .filter_map(|token| token.name.strip_prefix(LINK_NAME_PREFIX)?.parse().ok())
         .collect();
-    let next = links.iter().max().map_or(1, |last| u64::from(*last) + 1);
+    let number = links.iter().max().map_or(1, |highest| u64::from(*highest) + 1);
     let write_data = false;
-    let made = store.add(&format!("{LINK_NAME_PREFIX}{next}"), write, write_data)?;
+    let made = store.add(&format!("{LINK_NAME_PREFIX}{number}"), write, write_data)?;
 
     if links.len() >= LOGIN_LINKS_MAX {
         let oldest = format!("{LINK_NAME_PREFIX}{}", links[0]);
@@ -208,8 +208,8 @@ fn add_link_token(
     Ok(made)
 }
 
-/// If there is no node yet and `hypernode setup` has waited for it: the page's address and the
-/// data directory, as a configuration would give them.
+/// If there is no configuration yet and `hypernode setup` has noted the address of its page,
+/// returns a configuration with that address and the data directory.
 fn waiting_setup(global: &GlobalOptions) -> Result<Option<Layers>, CommandError> {
     let installed = Path::new(config::FILE);
     let here = Path::new(config::CONFIG_FILE_NAME);
@@ -242,11 +242,12 @@ fn waiting_setup(global: &GlobalOptions) -> Result<Option<Layers>, CommandError>
 /// A QR code as text, two squares in each character. The ink is the light part, as most terminals
 /// are dark.
 fn qr_lines(code: &QrCode) -> Vec<String> {
-    let all = -QR_BORDER_MODULES..code.size() + QR_BORDER_MODULES;
-    all.clone()
-        .step_by(2)
-        .map(|y| all.clone().map(|x| qr_character(code, x, y)).collect())
-        .collect()
+    let coordinates = -QR_BORDER_MODULES..code.size() + QR_BORDER_MODULES;
+    let mut lines = Vec::new();
+    for y in coordinates.clone().step_by(2) {
+        lines.push(coordinates.clone().map(|x| qr_character(code, x, y)).collect());
+    }
+    lines
 }
 
 /// The character for the square at `x` and `y`, and the one below it.

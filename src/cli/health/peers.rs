@@ -1,4 +1,4 @@
-//! `peers`: the connections of a node, and how others ended.
+//! `peers`: lists a node's open connections, and says why earlier ones ended.
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_cli_support::error::{CommandError, CommandResult};
@@ -60,14 +60,15 @@ impl Peers {
                 (false, _) => "observer".to_owned(),
                 (true, None) => "-".to_owned(),
             };
-            let way = match answer.reach.relayed.iter().find(|relayed| relayed.peer == peer.peer) {
-                Some(relayed) => format!("via {}", plain(&relayed.through)),
-                None => if peer.dialled { "out" } else { "in" }.to_owned(),
-            };
+            let direction =
+                match answer.reach.relayed.iter().find(|relayed| relayed.peer == peer.peer) {
+                    Some(relayed) => format!("via {}", plain(&relayed.through)),
+                    None => if peer.dialled { "out" } else { "in" }.to_owned(),
+                };
 
             let row = [
                 peer.endpoint,
-                way,
+                direction,
                 who,
                 or_dash(peer.tip.map(|tip| tip.height.to_string())),
                 or_dash(peer.tip.map(|tip| tip.hash.0.short())),
@@ -140,12 +141,11 @@ fn print_ended(list: &[EndedPeer], shows_all: bool, out: &mut Output) -> Result<
         out.table(&table)?;
     }
 
-    match list.len() - shown {
-        0 => Ok(()),
-        more => {
-            out.line(out.style().dim(format_args!("`hypernode peers --all` shows {more} more.")))
-        }
+    let left_out = list.len() - shown;
+    if left_out == 0 {
+        return Ok(());
     }
+    out.line(out.style().dim(format_args!("`hypernode peers --all` shows {left_out} more.")))
 }
 
 /// A table of banned peers, with the reason for each.

@@ -1,4 +1,4 @@
-//! `replay`: runs what `run --record` has kept through the core again.
+//! `replay`: feeds the events that `run --record` has recorded to the core again.
 
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -71,7 +71,7 @@ impl Replay {
         })?;
 
         let end = format_to_millisecond(at);
-        // The first start of the core is always replayed. Only it can be later than --until.
+        // The core's first start is always replayed, even if it came after --until.
         if self.until.is_some_and(|until| until < at) {
             return Err(CommandError::usage(format!("the recording begins later, at {end}")));
         }
@@ -101,10 +101,10 @@ impl Replay {
             add_status(&mut lines, &status);
             out.line(lines.render())?;
 
-            let all = format_count(events, "event");
+            let event_count = format_count(events, "event");
             let time = format_precise(recorded_ms);
             let starts = format_count(core_starts, "start");
-            out.line(format_args!("\nreplayed {all} ({time}, {starts}), up to {end}"))?;
+            out.line(format_args!("\nreplayed {event_count} ({time}, {starts}), up to {end}"))?;
             out.line(match &difference {
                 Some(difference) => describe_difference(difference),
                 None => describe_match(unchecked_events),

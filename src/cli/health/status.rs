@@ -131,7 +131,7 @@ impl Lines {
         }
     }
 
-    /// Adds a text that wraps, in the colour of a warning unless all `is_well`.
+    /// Adds a text and wraps it. Unless `is_well`, it is coloured as a warning and moved up.
     fn add(&mut self, mut label: &str, text: &str, is_well: bool) {
         for line in wrapped(&plain(text)) {
             let line = if is_well { line } else { self.style.warn(line) };
@@ -168,12 +168,14 @@ impl StatusCommand {
             if self.watch {
                 return Err(CommandError::usage("--history and --watch exclude each other"));
             }
-            return history::show(&api, self.last, global.json, out.is_narrow() && !self.all, out);
+            let is_short = out.is_narrow() && !self.all;
+            return history::show(&api, self.last, global.json, is_short, out);
         }
         let is_short = out.is_terminal() && !self.all;
         if self.watch {
             return print_every_second(out, global.json, |out| {
-                Ok(render(global, &api, is_short, out)?.0)
+                let (text, _exit) = render(global, &api, is_short, out)?;
+                Ok(text)
             });
         }
         let (text, exit) = render(global, &api, is_short, out)?;
@@ -183,12 +185,12 @@ impl StatusCommand {
 }
 
 fn follow(api: &ApiClient, json: bool, out: &mut Output) -> CommandError {
-    let mut last = None;
+    let mut printed_health = None;
     let failure = api.follow_health(FOLLOW_SECONDS, false, |event| {
         if json {
             out.json("health_event", &event)?;
-        } else if last != Some(event.health) {
-            last = Some(event.health);
+        } else if printed_health != Some(event.health) {
+            printed_health = Some(event.health);
             let time = date::format_to_second(SystemClock::start().now().wall);
             out.line(format_args!("{time}  {}", event.health.name()))?;
         }
@@ -234,7 +236,8 @@ fn render(
     }
     beside::add_extra_status(&mut lines, &answer, (SIDE_PRODUCTS.summarise_monitors)(api));
 
-    Ok((if is_short { screen::render(&answer, &lines) } else { lines.render() }, exit))
+    let screen_text = if is_short { screen::render(&answer, &lines) } else { lines.render() };
+    Ok((screen_text, exit))
 }
 
 /// When the network begins, if it has not begun. The node does not report that, so it is read from
@@ -369,9 +372,10 @@ fn add_connections(lines: &mut Lines, report: &Status) {
         0 => String::new(),
         banned => lines.style.warn(format_args!(", {banned} banned")),
     };
-    match dialled + accepted {
-        0 => lines.put("peers", format!("no other node is connected{banned}")),
-        _ => lines.put("peers", format!("{dialled} dialled, {accepted} accepted{banned}")),
+    if dialled + accepted == 0 {
+        lines.put("peers", format!("no other node is connected{banned}"));
+    } else {
+        lines.put("peers", format!("{dialled} dialled, {accepted} accepted{banned}"));
     }
     if dial_list > 0 {
         let wanted = format_count(u64::from(to_dial), "member");
@@ -399,7 +403,10 @@ fn add_connections(lines: &mut Lines, report: &Status) {
 fn add_alerts(lines: &mut Lines, report: &Status) {
     let mut label = "alerts";
     for Finding { level, message, action, .. } in alerts::describe(report) {
-        let text = action.map(|action| format!("{message}; {action}")).unwrap_or(message);
+        let text = match action {
+            Some(action) => format!("{message}; {action}"),
+            None => message,
+        };
         lines.add(label, &text, level == Level::Good);
         label = "";
     }
@@ -505,7 +512,8 @@ fn describe_seal(seal: &SealStatus, is_overdue: bool) -> String {
     }
     if is_overdue
         && seal.index > SealIndex::GENESIS
-        && let Some(age @ 2..) = seal.age_rounds
+        && let Some(age) = seal.age_rounds
+        && age >= 2
     {
         text += &format!(", {age} rounds ago");
     }

@@ -84,7 +84,8 @@ fn describe_disk(dir: &Path) -> String {
     format!("{name}: {product}, {} MiB", sectors.saturating_mul(SECTOR_BYTES) / MIB)
 }
 
-/// A device tree ends its texts with a zero byte.
+/// Reads a file without its control characters, since a device tree ends its texts with a zero
+/// byte. An empty file gives `None`.
 fn read(path: &Path) -> Option<String> {
     let text = fs::read_to_string(path).ok()?.replace(char::is_control, "");
     let text = text.trim();

@@ -193,9 +193,9 @@ fn check_memory(config: &Settings) -> Option<Finding> {
     let text = fs::read_to_string("/proc/meminfo").ok()?;
     let available = parse_available_memory(&text)?;
     let class = config.memory.name();
-    let most = config.bounds().bytes() / MIB;
-    let free = available / MIB;
-    let message = format!("{free} MiB available; class {class}: {most} MiB at most");
+    let budget_mib = config.bounds().bytes() / MIB;
+    let available_mib = available / MIB;
+    let message = format!("{available_mib} MiB available; class {class}: {budget_mib} MiB at most");
     if available < LOW_MEMORY_BYTES {
         return Some(Finding::warning("memory", message, "stop what else runs here, or add swap"));
     }
@@ -257,7 +257,8 @@ fn check_port_is_free(listen: Endpoint) -> Finding {
     }
 }
 
-/// A start opens the page's port too. Whether it goes on without that depends on the setting.
+/// Checks that the page's port can be bound. A failure is only a warning if the node would start
+/// without that port.
 fn check_page_port(port: &HttpPortConfig) -> Option<Finding> {
     let error = tcp::bind(port.at).err()?;
     // The service may have a right to low ports that this user lacks.
@@ -317,7 +318,8 @@ fn check_ledger(path: Option<&Path>, round_ms: u64) -> Finding {
     }
 }
 
-/// A program that is not from a package is updated by whoever has installed it.
+/// Reports a package that does not update itself. A program that is not from a package gets no
+/// finding: whoever has installed it updates it.
 fn check_publishers() -> Option<Finding> {
     let nobody = "this package names no publishers, so the node never updates itself";
     match Publishers::of_this_machine().state {

@@ -56,8 +56,8 @@ pub(crate) fn check(status: &Result<StatusDocument, CommandError>, is_ready: boo
     findings
 }
 
-/// The members that are away, or else those that this node has failed to reach. These are notes,
-/// since nothing is wrong here.
+/// Makes a note of each of the `messages` about members that are away, and of each other member
+/// that this node has failed to reach. They are only notes, since nothing is wrong with this node.
 pub(crate) fn missing_members(status: Option<&Status>, mut messages: Vec<String>) -> Vec<Finding> {
     for member in status.into_iter().flat_map(reach::notable_unreached) {
         let name = title(member.name, &member.address);
@@ -157,10 +157,12 @@ fn read_access_finding(status: &Status) -> Option<Finding> {
 }
 
 fn check_clock_offset(status: &Status) -> Option<Finding> {
-    let offset =
-        status.clock.peers_offset_ms.filter(|ms| ms.unsigned_abs() > CLOCK_OFFSET_WARN_MS)?;
-    let way = if offset > 0 { "behind" } else { "ahead of" };
-    let message = format!("it is {} {way} its peers", words(offset.unsigned_abs()));
+    let offset = status.clock.peers_offset_ms?;
+    if offset.unsigned_abs() <= CLOCK_OFFSET_WARN_MS {
+        return None;
+    }
+    let direction = if offset > 0 { "behind" } else { "ahead of" };
+    let message = format!("it is {} {direction} its peers", words(offset.unsigned_abs()));
     Some(Finding::warning("node_clock", message, "`timedatectl set-ntp true`"))
 }
 

@@ -1,7 +1,7 @@
-//! `check --report`: what we need to know about a first try on a board.
+//! `check --report`: describes a board and its node for the developers.
 //!
-//! Its owner will publish it. So nothing is filtered out of a text: a line is there only if all of its
-//! parts are known to hold no key, address, name or contact.
+//! The owner will publish the report, and a filter could miss something private. So a line is
+//! included only if all of its parts are known to hold no key, address, name or contact.
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -114,7 +114,8 @@ fn name_of(variant: impl Serialize) -> String {
     serde_json::json!(variant).as_str().unwrap_or("unknown").to_owned()
 }
 
-/// A node checks many of them in batches, so this is the most that a round can take.
+/// Times the check of one round's signatures, one by one. A node checks many of them in batches,
+/// so this is an upper bound.
 fn time_signatures() -> String {
     let key = SecretKey::from_seed([1; 32]);
     let network = Hash([0; 32]);

@@ -109,7 +109,7 @@ fn is_duty_imminent(rounds: &[RoundDocument], now: Timestamp, is_idle: bool) -> 
     busy_rounds.any(|round| open_duties(round, now).any(|at| at.since(now) <= slot_ms(round) / 2))
 }
 
-/// When each of our slots in a round begins that is not over, and the vote on its seal.
+/// The start times of our unfinished duties in a round: our slots, and the vote on its seal.
 fn open_duties(round: &RoundDocument, now: Timestamp) -> impl Iterator<Item = Timestamp> {
     let voting = voting_time(round);
     let vote = (!round.sealed && now < voting.end).then_some(voting.start);

@@ -1,4 +1,5 @@
-//! What `status` says of all that is beside the core: key spaces, tasks and the operating system.
+//! The lines of `status` about what runs outside the core, such as key spaces, tasks and the
+//! operating system.
 
 use hypernode_cli_support::text::rules::describe_switch;
 use hypernode_core::types::text::plain;

@@ -20,8 +20,8 @@ const DAY_HOURS: u64 = 24;
 /// Up to this many hours, each hour has a row. Longer periods have a row for each day.
 const HOURLY_ROWS_MAX: u64 = 72;
 
-/// Prints the node's history over the `last` period, a day by default. The short form fits 80
-/// columns, and has none about the disk.
+/// Prints the node's history over the `last` period, a day by default. The short form leaves out
+/// the disk's figures, so that it fits 80 columns.
 pub(crate) fn show(
     api: &ApiClient,
     last: Option<Duration>,
@@ -43,8 +43,8 @@ pub(crate) fn show(
         return Ok(Exit::Done);
     }
 
-    // `step` is the time that one row covers, and `shown` is the length of the row's date.
-    let (step, shown) = if hours > HOURLY_ROWS_MAX {
+    // `step` is the time that one row covers.
+    let (step, date_len) = if hours > HOURLY_ROWS_MAX {
         (DAY_HOURS * HOUR_MS, "2026-12-17".len())
     } else {
         (HOUR_MS, "2026-12-17 14:00".len())
@@ -74,7 +74,7 @@ pub(crate) fn show(
         }
 
         let mut cells = vec![
-            date::format_to_second(row.at).chars().take(shown).collect(),
+            date::format_to_second(row.at).chars().take(date_len).collect(),
             words(row.seconds * 1000),
             percent(row.healthy_seconds, row.seconds),
             percent(row.cpu_ms, row.seconds * 1000),

@@ -93,7 +93,7 @@ pub(super) fn present_payee(holder: &HolderStatus) -> Option<&String> {
     holder.registration.entry.as_ref().map(|entry| &entry.reward)
 }
 
-/// Names those who get shares of a registration that has ended, unless they get the new ones too.
+/// Names the payees of earlier registrations that have shares, except for the present payee.
 pub(super) fn add_earlier_payees(lines: &mut Lines, document: &MasternodeDocument) {
     let present = present_payee(&document.status);
     for payee in document.shares.payees().into_iter().filter(|payee| Some(*payee) != present) {
@@ -171,10 +171,9 @@ pub(crate) fn add_registration(
         lines.add_change(change);
     }
 
-    let is_to_register = document.coin_wallet().is_some_and(|wallet| !wallet.choices.is_empty());
-    if (is_to_register || find_open_change(document).is_some())
-        && let Some(wallet) = document.coin_wallet()
-    {
+    let offers_choices = document.coin_wallet().is_some_and(|wallet| !wallet.choices.is_empty());
+    let needs_wallet_tool = offers_choices || find_open_change(document).is_some();
+    if needs_wallet_tool && let Some(wallet) = document.coin_wallet() {
         lines.add_tool(wallet.release.as_ref());
     }
 }

@@ -27,7 +27,8 @@ pub(crate) fn describe_port(port: &PortStatus) -> String {
     }
 }
 
-/// The unreached members that concern the owner. Strangers do only while too few are connected.
+/// The unreached members that concern the owner. On a network with a PoW ledger the members are
+/// strangers, and matter only while too few of them are connected.
 pub(crate) fn notable_unreached(status: &Status) -> &[UnreachedMember] {
     let has_enough = status.peers.dial_list >= status.peers.needed.max(1);
     if status.ledger.is_some() && has_enough { &[] } else { &status.unreached }

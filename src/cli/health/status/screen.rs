@@ -1,7 +1,8 @@
 //! Fits `status` on a terminal of 80 by 24.
 //!
-//! The answers to the daily questions always have their place. Problems and advice share the rows
-//! that are left, the most urgent first, and the last line counts those that found no room.
+//! Some lines answer what an owner asks daily, such as standing, earnings and the next turn. These
+//! are always shown. Problems and advice share the rows that are left, the most urgent first, and
+//! the last line counts the texts that did not fit.
 
 use hypernode_cli_support::text::wrap::{COLUMNS, width, wrap};
 use hypernode_core::contract::status::Status;
@@ -104,7 +105,8 @@ pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
     let (troubles, hints): (Vec<&Reason>, Vec<&Reason>) =
         reasons.into_iter().partition(|reason| reason.health > Health::Healthy);
     for reason in troubles {
-        screen.extend(spare.fit(cut(&reason_rows(reason, full), spare_rows)));
+        let text = cut(&reason_rows(reason, full), spare_rows);
+        screen.extend(spare.fit(text));
     }
     // A board nearly always has some hint or advice, which must not hide that there is a notice.
     let mut notices = Vec::new();
@@ -112,7 +114,8 @@ pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
         notices.extend(spare.fit(cut(&notice.text, NOTICE_ROWS_MAX)));
     }
     for reason in hints {
-        screen.extend(spare.fit(cut(&reason_rows(reason, full), spare_rows)));
+        let text = cut(&reason_rows(reason, full), spare_rows);
+        screen.extend(spare.fit(text));
     }
 
     screen.push(daily);
@@ -126,7 +129,9 @@ pub(super) fn render(answer: &StatusDocument, full: &Lines) -> String {
         spare.remaining = spare.remaining.saturating_sub(rows(&warning));
         screen.push(warning);
     }
-    screen.extend(notes.filter_map(|note| spare.fit(note)));
+    for note in notes {
+        screen.extend(spare.fit(note));
+    }
 
     screen.push(match spare.left_out {
         0 => style.dim("`hypernode status --all` shows the rest."),
@@ -261,7 +266,8 @@ fn add_earnings(lines: &mut Lines, holder: &MasternodeDocument) {
         lines.add(label, &text, period.missed_rounds == 0);
         label = "";
     }
-    if !label.is_empty() && holder.status.registration.stage == Stage::Active {
+    let has_no_period = !label.is_empty();
+    if has_no_period && holder.status.registration.stage == Stage::Active {
         lines.put(label, "not known before the next seal");
     }
     add_earlier_payees(lines, holder);
