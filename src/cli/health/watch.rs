@@ -89,7 +89,8 @@ pub(crate) struct Watch {
 }
 
 impl Watch {
-    /// A watcher that sends alerts starts also with a damaged configuration, so that it can tell.
+    /// Connects to the node. With `--send`, a damaged configuration does not stop the watcher,
+    /// since it must be able to alert the owner about that.
     fn client(&self, global: &GlobalOptions) -> Result<ApiClient, CommandError> {
         let failure = match global.client() {
             Ok(api) => return Ok(api),
@@ -217,8 +218,8 @@ impl Watch {
         Ok(Exit::Done)
     }
 
-    /// Runs as a child of the node. The node takes the end of our standard input for our exit, so
-    /// we must keep it open, and give each of our children another.
+    /// Runs as a child of the node. When our standard input closes, the node concludes that we have
+    /// exited. So we must keep it open, and our own children must not inherit it.
     fn become_fallback(&self, global: &GlobalOptions, api: &ApiClient) -> Result<(), CommandError> {
         if self.on_change.is_some() || global.json {
             return Err(CommandError::usage(
@@ -239,7 +240,10 @@ fn parse_mute_time(text: &str) -> Result<Deadline, String> {
 
 /// Mutes messages to the owner of this node for a time.
 fn mute(api: &ApiClient, time: Deadline, json: bool, out: &mut Output) -> CommandResult {
-    let seconds = time.at.map_or(now().saturating_add(time.delay.as_secs()), |at| at.0 / 1000);
+    let seconds = match time.at {
+        Some(at) => at.0 / 1000,
+        None => now().saturating_add(time.delay.as_secs()),
+    };
     let until = Timestamp::from_secs(seconds.min(MUTE_UNTIL_UNIX_MAX));
     let request = WatchRequest { mute_until: Some(until), ..WatchRequest::default() };
     let text = api.post("/v1/watch", &request)?;
@@ -325,8 +329,8 @@ fn request_test_alert(api: &ApiClient, json: bool, out: &mut Output) -> CommandR
     }))
 }
 
-/// Says what a test that was sent leaves open. A power cut is told by another member, and all else by
-/// this board.
+/// Says which alerts the test has not proved. Another member reports a power cut, while this board
+/// sends all other alerts itself, so both ways must work.
 fn explain_test(api: &ApiClient, is_own: bool, json: bool, out: &mut Output) -> CommandResult {
     if is_own {
         print_stderr(

@@ -98,7 +98,7 @@ struct Decline {
 impl Notice {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let api = global.client()?;
-        let request = self.action.map(|action| action.into_order(&api)).transpose()?;
+        let request = self.action.map(|action| action.into_request(&api)).transpose()?;
         let text = match &request {
             Some(request) => api.post(PATH, request)?,
             None => api.fetch_text(PATH)?,
@@ -143,10 +143,10 @@ impl Notice {
 }
 
 impl Action {
-    fn into_order(self, api: &ApiClient) -> Result<NoticeRequest, CommandError> {
+    fn into_request(self, api: &ApiClient) -> Result<NoticeRequest, CommandError> {
         Ok(match self {
-            Action::Answer(answer) => answer.into_order(api.fetch_json(PATH)?)?,
-            Action::Post(post) => post.into_order(api)?,
+            Action::Answer(answer) => answer.into_request(api.fetch_json(PATH)?)?,
+            Action::Post(post) => post.into_request(api)?,
             Action::Confirm(Confirm { id }) => NoticeRequest::Confirm { id: tidy_id(&id) },
             Action::Withdraw(Withdraw { id }) => NoticeRequest::Withdraw { id: tidy_id(&id) },
             Action::Decline(Decline { id }) => NoticeRequest::Decline { id: tidy_id(&id) },
@@ -159,7 +159,7 @@ fn tidy_id(id: &str) -> String {
 }
 
 impl Post {
-    fn into_order(self, api: &ApiClient) -> Result<NoticeRequest, CommandError> {
+    fn into_request(self, api: &ApiClient) -> Result<NoticeRequest, CommandError> {
         let exact_end = self.until.and_then(|until| until.at);
         let ends_at = match self.until {
             Some(Deadline { delay, at: None }) => {
@@ -176,7 +176,7 @@ impl Post {
 }
 
 impl Answer {
-    fn into_order(self, all: NoticesDocument) -> Result<NoticeRequest, CommandError> {
+    fn into_request(self, all: NoticesDocument) -> Result<NoticeRequest, CommandError> {
         let polls = all.notices.iter().filter(|shown| !shown.notice.answers.is_empty());
         let polls = polls.filter(|poll| match &self.poll {
             Some(id) => poll.notice.id.eq_ignore_ascii_case(id.trim()),
@@ -262,7 +262,8 @@ fn describe_readers(posting: &PostingDocument) -> String {
     }
 }
 
-/// Only a reader has `postings`. They know of a withdrawal before the sealed chain does.
+/// Describes a notice or a poll that holders see. Only a reader has `postings`, which show a
+/// withdrawal before the sealed chain does.
 fn describe(
     shown: &ShownNotice,
     postings: Option<&Vec<PostingDocument>>,
@@ -344,7 +345,7 @@ fn describe_own_answer(shown: &ShownNotice) -> Option<String> {
     Some(text.to_owned())
 }
 
-/// A notice that holders do not see.
+/// Describes a notice that a reader has posted, and that holders do not see.
 fn describe_waiting(posting: &PostingDocument) -> String {
     let notice = &posting.notice;
     let mut lines = vec![

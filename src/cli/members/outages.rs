@@ -105,11 +105,11 @@ fn parse_since(text: &str) -> Result<Since, String> {
 }
 
 fn report(answer: &OutagesDocument, out: &Output) -> String {
-    if answer
+    let knows_nothing = answer
         .members
         .iter()
-        .all(|member| member.present_ms + member.out_ms + member.unknown_ms == 0)
-    {
+        .all(|member| member.present_ms + member.out_ms + member.unknown_ms == 0);
+    if knows_nothing {
         return "This node knows nothing about that time. Only members keep a record of outages."
             .to_owned();
     }

@@ -56,7 +56,10 @@ impl Payouts {
         if self.ticker.is_some() && !is_csv {
             return Err(CommandError::usage("--ticker needs --csv or --layout"));
         }
-        if self.from.zip(self.to).is_some_and(|(from, to)| from.start >= to.end) {
+        if let Some(from) = self.from
+            && let Some(to) = self.to
+            && from.start >= to.end
+        {
             return Err(CommandError::usage("--from is after --to"));
         }
 
@@ -100,11 +103,11 @@ impl Payouts {
         Ok(())
     }
 
-    /// The sum comes last, where a long list does not push it off the screen.
+    /// Prints the table, and then the sum, so that a long list does not push the sum off the screen.
     fn print(&self, list: &PayoutsDocument, out: &mut Output) -> Result<(), CommandError> {
-        let is_whole = self.from.is_none() && self.to.is_none();
-        let is_sure = list.income.is_complete && list.income.known_since.is_none();
-        if list.payouts.is_empty() && !is_whole && is_sure {
+        let is_all_time = self.from.is_none() && self.to.is_none();
+        let is_list_complete = list.income.is_complete && list.income.known_since.is_none();
+        if list.payouts.is_empty() && !is_all_time && is_list_complete {
             return out.line("The maintainers have reported no payout to you in this time.");
         }
         if !list.payouts.is_empty() {
@@ -115,7 +118,7 @@ impl Payouts {
         for caveat in list_caveats(list) {
             out.line(caveat)?;
         }
-        if is_whole && let Some(next) = list.income.describe_next() {
+        if is_all_time && let Some(next) = list.income.describe_next() {
             out.line(format_args!("Next: {next}"))?;
         }
         Ok(())
@@ -127,7 +130,11 @@ fn render_table(list: &PayoutsDocument, out: &Output) -> String {
     let mut table = Table::new(&["date (UTC)", &amount, "period", "to", "transaction"]);
     for payout in list.payouts.iter().rev() {
         table.add_row(vec![
-            payout.reported_at.map_or("no report".to_owned(), |_| format_day(payout.date())),
+            if payout.reported_at.is_some() {
+                format_day(payout.date())
+            } else {
+                "no report".to_owned()
+            },
             payout.amount.as_deref().map_or("unknown".to_owned(), pad_decimals),
             describe_days(payout),
             payout.address.as_deref().map_or(String::new(), |address| out.address(address)),
@@ -159,7 +166,7 @@ fn shorten_reference(payout: &ReceivedPayout, out: &Output) -> String {
     payout.data.clone().unwrap_or_else(|| ids.join(" "))
 }
 
-/// What the rows do not add up to.
+/// Sentences about payouts that the list lacks.
 fn list_caveats(list: &PayoutsDocument) -> Vec<String> {
     let mut caveats = Vec::new();
     if list.income.missing > 0 {
@@ -180,15 +187,13 @@ fn list_caveats(list: &PayoutsDocument) -> Vec<String> {
 }
 
 fn parse_span(text: &str) -> Result<TimeSpan, String> {
-    let digits = text.replace(|character: char| character.is_ascii_digit(), "0");
-    let (first, last) = match digits.as_str() {
+    let shape = text.replace(|character: char| character.is_ascii_digit(), "0");
+    let (first, last) = match shape.as_str() {
         "0000" => (format!("{text}-01-01"), format!("{text}-12-31")),
         "0000-00" => {
             let mut days = (28..=31).map(|day| format!("{text}-{day}"));
-            (
-                format!("{text}-01"),
-                days.rfind(|day| period::parse_range(day).is_ok()).unwrap_or_default(),
-            )
+            let last_day = days.rfind(|day| period::parse_range(day).is_ok()).unwrap_or_default();
+            (format!("{text}-01"), last_day)
         }
         _ => (text.to_owned(), text.to_owned()),
     };

@@ -126,7 +126,8 @@ fn ledger_and_network(
 /// The ledger of a devnet lies beside its network file, also if this node does not read it.
 fn devnet_ledger(layers: &Layers) -> Option<PathBuf> {
     let file = layers.network_file()?.with_file_name(LEDGER_FILE);
-    (file.with_file_name(MARKER_FILE).is_file() && file.is_file()).then_some(file)
+    let is_devnet = file.with_file_name(MARKER_FILE).is_file();
+    if is_devnet && file.is_file() { Some(file) } else { None }
 }
 
 /// The network of the node that `--config` names. Without that option, the network of the node that

@@ -237,8 +237,9 @@ impl Rewards {
         let status = api.status().ok();
         let beats = status.as_ref().and_then(|status| status.beats);
         let is_quiet = beats.is_some_and(|beats| beats.beat_rounds > 1);
-        if from > to || (is_quiet && rounds == 0) {
-            return Err(empty_period_failure(from > to, is_quiet));
+        let is_sealed_together = from > to;
+        if is_sealed_together || (is_quiet && rounds == 0) {
+            return Err(empty_period_failure(is_sealed_together, is_quiet));
         }
 
         let mut lost = LostShares::new();
@@ -277,6 +278,10 @@ impl Rewards {
         let tasks =
             [self.payout.is_some(), is_report, self.every.is_some(), self.plan, self.repeat];
 
+        let has_plan_option =
+            self.block_share.is_some() || self.ticker.is_some() || !self.then.is_empty();
+        let has_report_option =
+            self.at_least.is_some() || !self.transaction.is_empty() || !self.except.is_empty();
         let mistakes = [
             (is_reversed, "--from is after --to"),
             (self.csv && global.json, "--csv and --json exclude each other"),
@@ -297,10 +302,7 @@ impl Rewards {
                 "--payout, --announce, --every, --plan and --repeat exclude each other",
             ),
             (
-                self.every.is_none()
-                    && (self.block_share.is_some()
-                        || self.ticker.is_some()
-                        || !self.then.is_empty()),
+                self.every.is_none() && has_plan_option,
                 "--block-share, --then and --ticker need --every",
             ),
             (
@@ -309,8 +311,7 @@ impl Rewards {
             ),
             (self.announce.is_none() && self.mined_at.is_some(), "--mined-at needs --announce"),
             (
-                self.announce.is_none()
-                    && (self.at_least.is_some() || self.transaction.len() + self.except.len() > 0),
+                self.announce.is_none() && has_report_option,
                 "--transaction, --at-least and --except need --announce",
             ),
             (
@@ -327,20 +328,22 @@ impl Rewards {
 
     /// Fails if an option is given that the chosen task would ignore.
     fn refuse_unused_options(&self) -> Result<(), CommandError> {
-        let (task, used): (&str, &[&str]) = match self.every {
-            _ if self.withdraw && self.announce.is_some() => ("--announce --withdraw", &[]),
-            _ if self.withdraw => ("--withdraw", &["--from", "--to"]),
-            _ if self.announce.is_some() => {
-                ("--announce", &["--transaction", "--at-least", "--except", "--mined-at"])
-            }
-            _ if self.plan => ("--plan", &[]),
-            _ if self.repeat => ("--repeat", &[]),
-            Some(0) => ("--every 0", &[]),
-            Some(_) => (
-                "--every",
-                &["--from", "--to", "--amount", "--per-round", "--block-share", "--then"],
-            ),
-            None => return Ok(()),
+        let (task, used): (&str, &[&str]) = if self.withdraw && self.announce.is_some() {
+            ("--announce --withdraw", &[])
+        } else if self.withdraw {
+            ("--withdraw", &["--from", "--to"])
+        } else if self.announce.is_some() {
+            ("--announce", &["--transaction", "--at-least", "--except", "--mined-at"])
+        } else if self.plan {
+            ("--plan", &[])
+        } else if self.repeat {
+            ("--repeat", &[])
+        } else if self.every == Some(0) {
+            ("--every 0", &[])
+        } else if self.every.is_some() {
+            ("--every", &["--from", "--to", "--amount", "--per-round", "--block-share", "--then"])
+        } else {
+            return Ok(());
         };
 
         let options = [
@@ -370,7 +373,7 @@ impl Rewards {
         unpaid: Option<Round>,
     ) -> Result<FiguresDocument, CommandError> {
         let now = SystemClock::start().now().wall.0 / 1000;
-        let first = match (self.from, unpaid) {
+        let start_query = match (self.from, unpaid) {
             (Some(PeriodBound::Round(round)), _) | (None, Some(Round(round))) => {
                 format!("from={round}")
             }
@@ -381,7 +384,7 @@ impl Rewards {
         // If --to names a day that has not ended, somebody who only looks gets its sealed part. A
         // program that pays by days must not, because it would never pay the rest of that day.
         let only_looks = self.amount.or(self.per_round).is_none() && !self.csv;
-        let last = match self.to {
+        let end_query = match self.to {
             Some(PeriodBound::Round(round)) => format!("&to={round}"),
             Some(PeriodBound::Time(_, until)) if until <= now || !only_looks => {
                 format!("&until={until}")
@@ -390,7 +393,8 @@ impl Rewards {
         };
 
         // `left=1` includes the members that have left during the period.
-        api.fetch_json(&format!("/v1/figures?{first}{last}&left=1")).map_err(|failure| {
+        let path = format!("/v1/figures?{start_query}{end_query}&left=1");
+        api.fetch_json(&path).map_err(|failure| {
             // The node refuses a period without sealed rounds by one of these codes.
             let is_empty = failure.has_code("bad_query") || failure.has_code("not_found");
             if !is_empty {
@@ -408,7 +412,7 @@ impl Rewards {
                     "the next payout begins with round {round}, and its period is empty or not sealed yet"
                 ),
                 // The period has no end, so not even its first round is sealed.
-                None if last.is_empty() => "no round of this period is sealed yet".to_owned(),
+None if end_query.is_empty() => "no round of this period is sealed yet".to_owned(),
                 None => return failure,
             };
             CommandError::new(Exit::Failed, "not_found", message)
@@ -517,7 +521,8 @@ fn print_text(
     Ok(())
 }
 
-/// A board learns the text of its own `Bis1` address from the readers.
+/// Fills in this node's own reward address where the figures have only its digest. A board learns
+/// the text of its `Bis1` address from the readers.
 fn name_own_address(rewards: &mut [Reward], holder: &MasternodeDocument) {
     let Some(entry) = &holder.status.registration.entry else { return };
     let Some(own) = parse_payee(&entry.reward) else { return };

@@ -1,8 +1,8 @@
 //! `members gone`: goes on without voters that will never come back (`docs/friends/recovery.md`).
 //!
-//! No seal can come then, so nothing can be decided by votes. Each owner who stays tells the own
-//! node instead. The node computes a checkpoint that brings new voters, the same one on every node,
-//! and this command lists it in the network file.
+//! Without them no seal can come, so nothing can be decided by votes. Instead, each owner who stays
+//! runs this command. Every node computes the same checkpoint, which names the new voters, and the
+//! command lists it in the network file.
 
 use std::path::Path;
 use std::time::Duration;
@@ -110,13 +110,14 @@ impl Gone {
 /// The checkpoint as JSON. The node may need some rounds before it has the block for it.
 fn request_checkpoint(api: &ApiClient, request: &RecoveryRequest) -> Result<String, CommandError> {
     let mut answer = api.post("/v1/recovery", request);
-    for second in 0..CHECKPOINT_WAIT_ROUNDS_MAX * api.status()?.round_ms / 1000 {
-        match &answer {
-            Err(failure) if failure.has_code("not_ready") && second == 0 => {
-                print_stderr(format_args!("{}; waiting for it", failure.message()))
-            }
-            Err(failure) if failure.has_code("not_ready") => {}
-            Ok(_) | Err(_) => break,
+    let polls_max = CHECKPOINT_WAIT_ROUNDS_MAX * api.status()?.round_ms / 1000;
+    for poll in 0..polls_max {
+        let Err(failure) = &answer else { break };
+        if !failure.has_code("not_ready") {
+            break;
+        }
+        if poll == 0 {
+            print_stderr(format_args!("{}; waiting for it", failure.message()));
         }
         sleep(POLL_INTERVAL);
         answer = api.post("/v1/recovery", request);

@@ -33,8 +33,8 @@ fn find_name(member: &MemberDocument, out: &Output) -> Option<Name> {
     Name::parse(&member.shown_as).ok()
 }
 
-/// The members and what they are deciding, from the node's answer. Unless that `is_sorted`, the
-/// members are listed by name.
+/// Renders the members and what they are deciding, from the node's answer. The members are listed
+/// by name, unless the node has sorted them (`is_sorted`).
 pub(crate) fn render_member_list(
     api: &ApiClient,
     json: &str,
@@ -91,7 +91,7 @@ pub(crate) fn render_member_list(
     Ok(text)
 }
 
-/// Who has a cold key, so that an owner sees one that is not theirs.
+/// Lists the members' cold keys, so that an owner notices a cold key that they have not set.
 fn describe_cold_keys(mut list: Vec<&MemberDocument>, out: &Output) -> String {
     if list.iter().all(|member| member.cold_key.is_none()) {
         return String::new();
@@ -99,17 +99,17 @@ fn describe_cold_keys(mut list: Vec<&MemberDocument>, out: &Output) -> String {
 
     list.sort_by_key(|member| member.name);
     let mut table = Table::new(&["cold key of", "public key"]);
-    let mut wanted = String::new();
+    let mut new_board_notes = String::new();
     for MemberDocument { name, address, cold_key, .. } in &list {
         let Some(cold) = cold_key else { continue };
         let who = title(*name, address);
         if let Some(key) = cold.wanted {
-            wanted +=
+            new_board_notes +=
                 &format!("\nThe cold key of {who} has named a new board, with the key {key}.");
         }
         table.add_row(vec![who, cold.public_key.to_string()]);
     }
-    format!("\n\n{}{wanted}", table.render_to_width(out.columns()))
+    format!("\n\n{}{new_board_notes}", table.render_to_width(out.columns()))
 }
 
 /// A command for each request that this node has not voted for.
@@ -237,15 +237,17 @@ pub(crate) fn decisions_table(list: &[DecisionDocument], out: &Output) -> String
             decision.yes.join(", "),
         ]);
     }
-    let leaves = list.iter().filter(|decision| decision.is_leave());
-    let leaves = leaves.map(|decision| format!("\n{} would like to leave.", decision.subject));
-    let warnings = list.iter().filter_map(|decision| decision.warning.as_ref());
-    let notes: String =
-        leaves.chain(warnings.map(|warning| format!("\nWarning: {warning}."))).collect();
+    let mut notes = String::new();
+    for decision in list.iter().filter(|decision| decision.is_leave()) {
+        notes += &format!("\n{} would like to leave.", decision.subject);
+    }
+    for warning in list.iter().filter_map(|decision| decision.warning.as_ref()) {
+        notes += &format!("\nWarning: {warning}.");
+    }
     table.render_to_width(out.columns()) + &notes
 }
 
-/// A line for each address, and a comment for each member of which none is known.
+/// Lines for `/etc/hosts`: one for each known IP address, and a comment for each member without one.
 pub(crate) fn hosts_file(document: &MembersDocument) -> String {
     document.members.iter().flat_map(host_lines).collect::<Vec<_>>().join("\n")
 }

@@ -277,17 +277,17 @@ fn resolve_applicants(
     Ok(found)
 }
 
-/// Whether somebody means this as a public key, perhaps only a part of one.
+/// Whether a word looks like a public key, or like a part of one.
 fn is_like_key(word: &str) -> bool {
     word.len() >= 16 && word.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
-/// The key of the one who wants to join under this name.
+/// The public key of the applicant who has asked to join under this name.
 fn applicant_key(name: Name, known: &MembersDocument) -> Result<PublicKey, CommandError> {
-    let wanted: Vec<&RequestDocument> =
+    let requests: Vec<&RequestDocument> =
         known.requests.iter().filter(|request| request.name == name).collect();
     let is_member = known.members.iter().any(|member| member.name == Some(name));
-    match wanted[..] {
+    match requests[..] {
         [] if !known.requests.is_empty() => {
             let names: Vec<String> =
                 known.requests.iter().map(|request| request.name.to_string()).collect();
@@ -310,7 +310,9 @@ fn applicant_key(name: Name, known: &MembersDocument) -> Result<PublicKey, Comma
             )))
         }
         [request] => Ok(request.public_key),
-        _ => Err(key_needed(name, "ambiguous", format!("{} want to join as {name}", wanted.len()))),
+        _ => {
+            Err(key_needed(name, "ambiguous", format!("{} want to join as {name}", requests.len())))
+        }
     }
 }
 

@@ -80,18 +80,20 @@ impl MonthlyMemberStats {
     }
 }
 
-/// Fetches the figures between `from` and `to` days ago. `None` if the node says that it has none,
-/// as for days before the network began.
+/// Fetches the figures of a span of past days. `None` if the node says that it has none, as for
+/// days before the network began.
 fn fetch_figures(
     api: &ApiClient,
     status: &Status,
-    from: u64,
-    to: u64,
+    from_days_ago: u64,
+    to_days_ago: u64,
 ) -> Result<Option<FiguresDocument>, CommandError> {
-    let last = status.seal.round.0;
-    let Some(to) = last.checked_sub(to * DAY_MS / status.round_ms) else { return Ok(None) };
+    let sealed_round = status.seal.round.0;
+    let Some(to) = sealed_round.checked_sub(to_days_ago * DAY_MS / status.round_ms) else {
+        return Ok(None);
+    };
     // The first of these days may begin before the network.
-    let from = (last + 1).saturating_sub(from * DAY_MS / status.round_ms);
+    let from = (sealed_round + 1).saturating_sub(from_days_ago * DAY_MS / status.round_ms);
     match api.fetch_json(&format!("/v1/figures?from={}&to={to}", from.min(to))) {
         Ok(figures) => Ok(Some(figures)),
         Err(failure) if NO_FIGURES_CODES.contains(&failure.code()) => Ok(None),

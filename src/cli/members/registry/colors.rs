@@ -70,15 +70,15 @@ impl Colors {
         let mut last_fault = None;
         loop {
             std::thread::sleep(POLL_INTERVAL);
-            let now = file.change_stamp();
-            if now == stamp && last_fault.is_none() {
+            let new_stamp = file.change_stamp();
+            if new_stamp == stamp && last_fault.is_none() {
                 continue;
             }
 
             // All lists are read again, so a rollback needs no care.
             match file.read_host_lists(&controller) {
                 Ok(found) => {
-                    stamp = now;
+                    stamp = new_stamp;
                     last_fault = None;
                     if found != lists {
                         lists = found;
@@ -110,10 +110,12 @@ impl Colors {
         if let Some(path) = &self.out {
             write(path, &text)?;
         }
-        match (&self.out, global.json) {
-            (_, true) => out.json("registry.colors", &ColorsReport { colors })?,
-            (None, false) => out.verbatim(text)?,
-            (Some(path), false) => out.line(format_args!("wrote {}", path.display()))?,
+        if global.json {
+            out.json("registry.colors", &ColorsReport { colors })?;
+        } else if let Some(path) = &self.out {
+            out.line(format_args!("wrote {}", path.display()))?;
+        } else {
+            out.verbatim(text)?;
         }
         out.flush()
     }
@@ -169,7 +171,8 @@ fn write(path: &Path, text: &str) -> Result<(), CommandError> {
         Err(error) if error.kind() == ErrorKind::NotFound => {
             // The lists are public, and the PoW node is another user.
             let draft = Draft::create_beside(path).and_then(|mut draft| {
-                draft.file().set_permissions(Permissions::from_mode(0o644)).map(|()| draft)
+                draft.file().set_permissions(Permissions::from_mode(0o644))?;
+                Ok(draft)
             });
             (path.to_owned(), draft)
         }

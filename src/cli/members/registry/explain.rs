@@ -188,7 +188,7 @@ fn print(
 }
 
 /// Truncates untrusted text, and escapes its control characters.
-fn truncate_and_escape(text: &str, most: usize) -> String {
-    let short: String = text.chars().take(most).flat_map(char::escape_debug).collect();
-    if text.chars().count() > most { short + "…" } else { short }
+fn truncate_and_escape(text: &str, chars_max: usize) -> String {
+    let short: String = text.chars().take(chars_max).flat_map(char::escape_debug).collect();
+    if text.chars().count() > chars_max { short + "…" } else { short }
 }

@@ -79,7 +79,7 @@ impl Feed {
         // No signal handler is installed, so Ctrl-C works even while the output is blocked.
         loop {
             let news = file.read(follower.tip(), READ_TIME_LIMIT);
-            let pause = match &news {
+            let should_pause = match &news {
                 LedgerNews::Blocks { end, .. } => *end,
                 LedgerNews::Gone { .. } | LedgerNews::Anew => false,
                 LedgerNews::Fault(fault @ LedgerError::Locked) => {
@@ -94,7 +94,7 @@ impl Feed {
             };
 
             printer.handle_news(&mut follower, &news, out)?;
-            if pause {
+            if should_pause {
                 sleep(POLL_INTERVAL);
             }
         }

@@ -91,9 +91,9 @@ impl List {
         if !registry.is_empty() {
             out.table(&table(&registry))?;
         }
-        let of = round.map_or(String::new(), |round| format!(" of round {round}"));
+        let of_round = round.map_or(String::new(), |round| format!(" of round {round}"));
         let registered = format_count(registry.len() as u64, "member");
-        out.line(format_args!("{registered}{of}, after block {height}"))?;
+        out.line(format_args!("{registered}{of_round}, after block {height}"))?;
 
         if !settled {
             print_stderr(

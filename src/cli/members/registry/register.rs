@@ -139,7 +139,8 @@ impl Register {
         Ok(if report.code == "ok" { Exit::Done } else { Exit::Failed })
     }
 
-    /// Bitcoin's relatives have no operation and data that could be checked without a node.
+    /// Fails on one of Bitcoin's relatives, and if `--weight` is given. Such a coin's registration
+    /// has no operation and data that could be checked without a node.
     fn refuse_coin_offline(&self, global: &GlobalOptions) -> Result<(), CommandError> {
         let network = self.choose_network(global).ok();
         let action = match network.as_ref().and_then(Coin::of) {

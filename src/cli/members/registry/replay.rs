@@ -1,4 +1,4 @@
-//! A whole ledger, read once from its start for a command.
+//! Reads a PoW ledger from its start and builds the registry from it, for a command.
 
 use std::path::Path;
 use std::time::Duration;
@@ -182,8 +182,8 @@ fn try_replay(
         }
 
         let (_, applied) = replay.registry.apply(block);
-        let orders = replay.registry.orders(block).cloned();
-        replay.rows.extend(orders.zip(applied.verdicts));
+        let requests = replay.registry.orders(block).cloned();
+        replay.rows.extend(requests.zip(applied.verdicts));
         replay.dropped.extend(applied.dropped.into_iter().map(|member| (block.height, member)));
         last_applied = block.height;
         true
@@ -197,7 +197,8 @@ fn try_replay(
 
     // A ledger that ends before the first block that counts may belong to another network.
     let first = network.ledger.first_height;
-    if is_read && (1..first).contains(&last_applied) && height >= first {
+    let ends_before_first = last_applied > 0 && last_applied < first;
+    if is_read && ends_before_first && height >= first {
         let name = &network.name;
         print_stderr(format_args!(
             "network {name} counts registrations from block {first} on; is --network missing?"
@@ -224,11 +225,11 @@ pub(crate) fn retry_while_locked<T>(
     ask()
 }
 
-/// Passes each block to `wants`, until that returns false or the ledger ends. Returns false if
+/// Passes each block to `visit`, until that returns false or the ledger ends. Returns false if
 /// reading must start over.
 fn read_blocks_while(
     file: &mut LedgerFile,
-    mut wants: impl FnMut(&PowBlock) -> bool,
+    mut visit: impl FnMut(&PowBlock) -> bool,
 ) -> Result<bool, CommandError> {
     let mut tip: Option<PowBlockRef> = None;
     let mut progress = Progress::new();
@@ -239,7 +240,8 @@ fn read_blocks_while(
         });
         match news.unwrap_or_else(LedgerNews::Fault) {
             LedgerNews::Blocks { blocks, end, .. } => {
-                if !blocks.iter().all(&mut wants) || end {
+                let wants_more = blocks.iter().all(&mut visit);
+                if !wants_more || end {
                     return Ok(true);
                 }
                 if let Some(last) = blocks.last() {

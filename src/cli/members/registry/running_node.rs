@@ -56,8 +56,9 @@ fn fetch_replay(
     extent: ReplayExtent,
     wanted: Wanted<'_>,
 ) -> Option<Replay> {
-    let configured = Layers::read(global.config()).ok()?.ledger()?;
-    if fs::canonicalize(configured).ok()? != fs::canonicalize(path).ok()? {
+    let layers = Layers::read(global.config()).ok()?;
+    let configured = fs::canonicalize(layers.ledger()?).ok()?;
+    if configured != fs::canonicalize(path).ok()? {
         return None;
     }
 
@@ -162,8 +163,9 @@ fn print_how_to_leave(document: &MasternodeDocument, out: &mut Output) -> Result
     Ok(())
 }
 
-/// A missing owner or reward address is no refusal: the output says how to give it. There is no
-/// transaction while the ledger has a registration of this node.
+/// Whether the command should succeed. A missing owner or reward address is no refusal, since the
+/// output says how to give it. There is no transaction while the ledger has a registration of this
+/// node, and then its stage decides.
 fn is_well(holder: &HolderStatus) -> bool {
     match &holder.transaction {
         Some(transaction) => {
@@ -184,10 +186,12 @@ fn name_bad_option(failure: CommandError) -> CommandError {
 
 /// Waits until the node has the file's newest block. `None` if it does not get there soon.
 fn wait_until_read(api: &ApiClient, path: &Path) -> Option<()> {
-    let at_start = newest_block(path)?.height;
+    let height_at_start = newest_block(path)?.height;
     for _ in 0..POLLS_MAX {
         let ledger = api.status().ok()?.ledger?;
-        let is_current = (at_start..=newest_block(path)?.height).contains(&ledger.height?);
+        let file_height = newest_block(path)?.height;
+        let node_height = ledger.height?;
+        let is_current = (height_at_start..=file_height).contains(&node_height);
         match ledger.state {
             LedgerState::Following if is_current => return Some(()),
             LedgerState::Following | LedgerState::Reading => sleep(POLL_PAUSE),
