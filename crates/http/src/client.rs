@@ -24,7 +24,10 @@ pub async fn exchange<T>(
 ) -> hyper::Result<T> {
     let (mut sender, connection) = http.handshake(FuturesIo::new(stream)).await?;
 
-    let exchange = async { Ok(read(sender.send_request(request).await?).await) };
+    let exchange = async {
+        let response = sender.send_request(request).await?;
+        Ok(read(response).await)
+    };
     let connection = async {
         // An error of the connection also fails the exchange, which reports it.
         let _ = connection.await;

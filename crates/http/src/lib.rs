@@ -22,7 +22,7 @@ use smol::future::FutureExt;
 use smol::{Timer, io};
 pub use source::RequestSender;
 
-/// Reads a whole body. One of more than `bytes_max` fails with [`io::ErrorKind::FileTooLarge`].
+/// Reads a whole body. A body longer than `bytes_max` fails with [`io::ErrorKind::FileTooLarge`].
 pub async fn read_body(body: Incoming, bytes_max: usize) -> io::Result<Bytes> {
     match Limited::new(body, bytes_max).collect().await {
         Ok(whole) => Ok(whole.to_bytes()),

@@ -22,7 +22,8 @@ use smol_hyper::rt::{FuturesIo, SmolTimer};
 /// A connection younger than this is not evicted, so a burst of clients only waits a moment.
 const EVICTION_GRACE: Duration = Duration::from_millis(250);
 const EVICTION_POLL_INTERVAL: Duration = Duration::from_millis(2);
-/// How many connections beyond a listener's limit may be open to be told so, and for how long.
+/// How many connections beyond a listener's limit may stay open so that they can be sent a
+/// refusal, and how long each may take.
 const REFUSED_CONNECTIONS_MAX: usize = 64;
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -52,8 +53,8 @@ impl Connections {
     /// Runs `serve` in a task for each stream that `next` accepts, until that fails. `next` also
     /// names the user who has connected.
     ///
-    /// Beyond `max` connections, the oldest of the user who has the most is evicted. So one user's
-    /// idle connections cannot lock another user out.
+    /// Beyond `max` connections, the user who has the most loses their oldest connection. So one
+    /// user's idle connections cannot lock another user out.
     #[allow(clippy::disallowed_methods, reason = "the age of a connection needs a clock")]
     pub async fn accept<'a, S, F: Future<Output = ()> + 'a>(
         &self,
@@ -148,7 +149,13 @@ pub async fn accept_without_eviction<'a, S, F: Future<Output = ()> + 'a>(
 ) -> ! {
     let connections = Connections::default();
     let permits = Arc::new(Semaphore::new(max));
-    let next = async || Ok(((permits.acquire_arc().await, serve(next().await?)), 0));
+    let next = async || {
+        let permit = permits.acquire_arc().await;
+        let stream = next().await?;
+        // Nobody is evicted, so all clients can share one id.
+        let client_id = 0;
+        Ok(((permit, serve(stream)), client_id))
+    };
     let hold_permit = |(permit, serving): (_, F), _| async move {
         serving.await;
         drop(permit);
@@ -172,8 +179,8 @@ pub async fn accept_or_refuse<'a, S, F: Future<Output = ()> + 'a>(
     serve: impl Fn(S, bool) -> F,
     warn: impl Fn(io::Error),
 ) -> ! {
-    let [served, refused] =
-        [max, REFUSED_CONNECTIONS_MAX].map(|permits| Arc::new(Semaphore::new(permits)));
+    let served = Arc::new(Semaphore::new(max));
+    let refused = Arc::new(Semaphore::new(REFUSED_CONNECTIONS_MAX));
     loop {
         let stream = match next().await {
             Ok(stream) => stream,
@@ -183,9 +190,13 @@ pub async fn accept_or_refuse<'a, S, F: Future<Output = ()> + 'a>(
                 continue;
             }
         };
-        let permit = served.try_acquire_arc().map(|permit| (permit, false));
-        let permit = permit.or_else(|| Some((refused.try_acquire_arc()?, true)));
-        if let (Some((permit, is_refused)), Some(executor)) = (permit, executor.upgrade()) {
+        let (permit, is_refused) = match served.try_acquire_arc() {
+            Some(permit) => (Some(permit), false),
+            None => (refused.try_acquire_arc(), true),
+        };
+        if let Some(permit) = permit
+            && let Some(executor) = executor.upgrade()
+        {
             let serving = Box::pin(serve(stream, is_refused));
             let task = async move {
                 if is_refused {
@@ -251,7 +262,9 @@ pub fn response(status: StatusCode, media_type: &'static str, body: Bytes) -> Fu
 /// and the amount that it holds.
 fn index_to_evict(held: &[(u32, usize)]) -> usize {
     let holders = held.iter().enumerate().filter(|(_, (_, amount))| *amount > 0);
-    holders.rev().max_by_key(|(_, (user, _))| total_held_by(*user, held)).map_or(0, |(at, _)| at)
+    // Among equals `max_by_key` takes the last, which after the reversal is the oldest.
+    let oldest = holders.rev().max_by_key(|(_, (user, _))| total_held_by(*user, held));
+    oldest.map_or(0, |(index, _)| index)
 }
 
 fn total_held_by(user: u32, held: &[(u32, usize)]) -> usize {

@@ -47,12 +47,14 @@ impl<'a> RequestSender<'a> {
     /// The client that the nearest proxy names. Entries before the last one may come from the
     /// client itself.
     pub fn forwarded_for(self) -> Option<IpAddr> {
-        let last = |name| self.0.headers.get_all(name).iter().next_back()?.to_str().ok();
-        let listed = last("x-forwarded-for").or_else(|| last("x-real-ip"));
-        let client = listed.and_then(|list| list.rsplit(',').next()).or_else(|| {
-            let mut pairs = last("forwarded")?.rsplit(',').next()?.split(';');
-            pairs.find_map(|pair| pair.trim().strip_prefix("for="))
-        })?;
+        let listed = self.last_header("x-forwarded-for").or_else(|| self.last_header("x-real-ip"));
+        let client = match listed {
+            Some(list) => list.rsplit(',').next()?,
+            None => {
+                let last_entry = self.last_header("forwarded")?.rsplit(',').next()?;
+                last_entry.split(';').find_map(|pair| pair.trim().strip_prefix("for="))?
+            }
+        };
         let client = client.trim().trim_matches('"');
         let with_port = client.parse::<SocketAddr>().map(|address| address.ip());
         with_port.or_else(|_| client.trim_matches(['[', ']']).parse()).ok()
@@ -62,12 +64,13 @@ impl<'a> RequestSender<'a> {
     /// foreign site can point its own name at a board, and its scripts could then read the answers.
     pub fn has_trusted_host(self, names: &[String]) -> bool {
         // Browsers always send `Host`; the health checks of some proxies do not.
-        self.host().map(host_name).is_none_or(|name| {
-            let is_home =
-                !name.contains('.') || LOCAL_DOMAIN_SUFFIXES.lines().any(|end| name.ends_with(end));
-            name.parse::<IpAddr>().is_ok()
-                || is_dns_name(&name) && (is_home || names.contains(&name))
-        })
+        let Some(name) = self.host().map(host_name) else { return true };
+        if name.parse::<IpAddr>().is_ok() {
+            return true;
+        }
+        let is_home =
+            !name.contains('.') || LOCAL_DOMAIN_SUFFIXES.lines().any(|end| name.ends_with(end));
+        is_dns_name(&name) && (is_home || names.contains(&name))
     }
 
     /// Whether the request is for the host of one of these origins, such as
@@ -122,6 +125,12 @@ impl<'a> RequestSender<'a> {
     /// The value of a header. One that is not text becomes `?`, which matches no name.
     fn header(self, name: &str) -> Option<&'a str> {
         self.0.headers.get(name).map(|header| header.to_str().unwrap_or("?"))
+    }
+
+    /// The last value of a header that may be repeated. `None` also if that value is not text.
+    fn last_header(self, name: &str) -> Option<&'a str> {
+        let value = self.0.headers.get_all(name).iter().next_back()?;
+        value.to_str().ok()
     }
 }
 

@@ -9,7 +9,7 @@ pub fn decode(bytes: &[u8]) -> io::Result<Cow<'_, str>> {
     let (text, _, is_malformed) = encoding_rs::UTF_8.decode(bytes);
 
     // UTF-16 without a mark can be valid UTF-8, with a zero beside each letter.
-    let Some(at) = text.find(|letter| letter == '\0' || is_malformed && letter == '\u{fffd}')
+    let Some(at) = text.find(|letter| letter == '\0' || (is_malformed && letter == '\u{fffd}'))
     else {
         return Ok(text);
     };

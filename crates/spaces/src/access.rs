@@ -3,14 +3,15 @@
 
 use crate::batch::{Batch, Entry};
 
-/// Whether a runner has written this text. People can use a topic with a colon too.
+/// Whether a runner has written this text. The topic does not tell, since people can use a topic
+/// with a colon too.
 pub fn is_batch(text: &str) -> bool {
     Batch::parse(text).is_some_and(|batch| !batch.entries.is_empty())
 }
 
 /// Whether the text of a record speaks for its member about the state of a program, as marks and
-/// roots do. Only the member's own runner may write those. Calls are data, and a text that is no
-/// batch is skipped by all. A part could hide a root.
+/// roots do. Only the member's own runner may write such a record. A part counts too, since it could
+/// hide a root. Calls are only data, and every member skips a text that is no batch.
 pub fn is_runner_only_record(text: &str) -> bool {
     Batch::parse(text).is_some_and(|batch| !batch.entries.iter().all(is_data))
 }

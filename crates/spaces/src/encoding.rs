@@ -45,15 +45,17 @@ const BASE64_VALUES: [u8; 256] = {
 };
 const NO_DIGIT: u8 = 0xff;
 
-/// Decodes base64 exactly as ct-codecs does, whose verdict says which records are batches.
+/// Decodes base64 exactly as ct-codecs does, since that decides which records are batches.
 ///
 /// That library takes constant time, which makes it slow, and calls are no secrets from this
-/// machine. So we look up the groups of four plain digits, and give it the rest with the padding.
+/// machine. So we decode groups of four plain digits with a table, and leave only the rest, with
+/// the padding, to the library.
 pub(crate) fn decode_base64(text: &str) -> Option<Vec<u8>> {
     let mut bytes = Vec::with_capacity(text.len() / 4 * 3);
     let mut rest = text.as_bytes();
     while let Some((digits, after)) = rest.split_first_chunk::<4>() {
         let [a, b, c, d] = digits.map(|digit| u32::from(BASE64_VALUES[usize::from(digit)]));
+        // `NO_DIGIT` has all eight bits set, so it survives the OR.
         if a | b | c | d == u32::from(NO_DIGIT) {
             break;
         }

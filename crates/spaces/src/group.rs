@@ -61,8 +61,8 @@ impl CallGroup {
         36 + self.calls.iter().map(|call| CallGroup::bytes_of(call)).sum::<usize>()
     }
 
-    /// Whether an encoded group says that it has more than [`GROUP_MAX`] calls. Ask before you
-    /// decode a long one, since an empty call takes one byte there and 24 in memory.
+    /// Whether an encoded group says that it has more than [`GROUP_MAX`] calls. Check this before
+    /// decoding a long group, since an empty call takes one byte when encoded, but 24 in memory.
     pub fn has_too_many_calls(encoded: &[u8]) -> bool {
         let head = postcard::from_bytes::<(u64, u64, u64, u64)>(encoded);
         head.is_ok_and(|(_range, _owner, _first, calls)| calls > GROUP_MAX as u64)

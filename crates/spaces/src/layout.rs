@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-/// How the file of a snapshot begins once the members have agreed on its root.
+/// How the file name of a snapshot begins once the members have agreed on its root.
 pub const CONFIRMED_PREFIX: &str = "snapshot-";
 
 /// The directory of a key space within its node's data directory. The node serves snapshots to

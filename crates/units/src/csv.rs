@@ -2,7 +2,12 @@
 
 /// Renders a head line and rows, without a final newline.
 pub fn render<const N: usize>(head: &str, rows: impl Iterator<Item = [String; N]>) -> String {
-    rows.fold(head.to_owned(), |text, row| text + "\n" + &row.map(escape_cell).join(","))
+    let mut text = head.to_owned();
+    for row in rows {
+        text.push('\n');
+        text += &row.map(escape_cell).join(",");
+    }
+    text
 }
 
 /// Other members choose some of the texts, and a spreadsheet runs a cell as a formula if it begins

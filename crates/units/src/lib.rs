@@ -1,5 +1,5 @@
-//! Numbers, sizes, durations, dates, time zones, shortened hashes and CSV. It owns how people write
-//! and read them.
+//! Parses and formats values as people write them: numbers, sizes, durations, dates, time zones,
+//! shortened hashes and CSV.
 
 #![warn(unreachable_pub)]
 

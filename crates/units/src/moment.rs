@@ -28,16 +28,32 @@ pub fn parse(
         "today" => Some((today, today + DAY_MS)),
         "yesterday" => Some((today.saturating_sub(DAY_MS), today)),
         "tomorrow" => Some((today + DAY_MS, today + 2 * DAY_MS)),
-        _ => parse_date(bare).or_else(|| parse_date(&words_to_digits(bare)?)).or_else(|| {
-            let at = parse_unix_ms(bare)
-                .or_else(|| parse_time_of_day(bare, now.0, direction))
-                .or_else(|| parse_distance(bare, now.0, direction))?;
-            Some((at, at))
-        }),
+        _ => parse_date_or_point(bare, now.0, direction),
     };
-    range.map(|(start, end)| (Timestamp(start), Timestamp(end))).ok_or_else(|| {
-        format!("{text:?} is not a time in UTC such as 2026-12-01 or 2026-12-01 18:00:00Z, nor a duration such as 6h or 7d")
-    })
+    let Some((start, end)) = range else {
+        return Err(format!(
+            "{text:?} is not a time in UTC such as 2026-12-01 or 2026-12-01 18:00:00Z, nor a duration such as 6h or 7d"
+        ));
+    };
+    Ok((Timestamp(start), Timestamp(end)))
+}
+
+/// Reads a date in digits or in words, or else a point in time. Returns the start and the end in
+/// Unix milliseconds.
+fn parse_date_or_point(text: &str, now: u64, direction: Direction) -> Option<(u64, u64)> {
+    if let Some(range) = parse_date(text) {
+        return Some(range);
+    }
+    if let Some(digits) = words_to_digits(text)
+        && let Some(range) = parse_date(&digits)
+    {
+        return Some(range);
+    }
+
+    let at = parse_unix_ms(text)
+        .or_else(|| parse_time_of_day(text, now, direction))
+        .or_else(|| parse_distance(text, now, direction))?;
+    Some((at, at))
 }
 
 fn parse_unix_ms(text: &str) -> Option<u64> {

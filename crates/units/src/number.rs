@@ -1,5 +1,5 @@
-//! Whole numbers from arguments and files, strictly: digits and nothing else (`u16::parse` takes
-//! `+6969`).
+//! Parses and formats whole numbers and sizes. Parsing accepts digits and nothing else, unlike
+//! `str::parse`, which takes `+6969`.
 
 /// Parses an unsigned decimal integer.
 pub fn parse_unsigned(text: &str) -> Result<u64, String> {
@@ -34,7 +34,8 @@ pub fn parse_byte_size(text: &str) -> Option<u64> {
         return None;
     }
     let hundredths = parse_unsigned(&format!("{decimals:0<2}")).ok()?;
-    parse_unsigned(units).ok()?.checked_mul(unit)?.checked_add(hundredths * unit / 100)
+    let whole_bytes = parse_unsigned(units).ok()?.checked_mul(unit)?;
+    whole_bytes.checked_add(hundredths * unit / 100)
 }
 
 /// A size as people read it: `340 KiB`, `1.5 GiB`.

@@ -146,14 +146,12 @@ pub fn expand_address(
         }
     }
     short.require_unique(&found)?;
-    match found.pop_first() {
-        Some(address) if purpose == Purpose::Vote && short.bytes().count() < PRINTED_CHARS => {
-            Err(AmbiguousPrefixError(format!(
-                "{short} could be {address}, but is too short for a vote"
-            )))
-        }
-        address => Ok(address.unwrap_or_else(|| who.to_owned())),
+    let Some(address) = found.pop_first() else { return Ok(who.to_owned()) };
+    if purpose == Purpose::Vote && short.bytes().count() < PRINTED_CHARS {
+        let message = format!("{short} could be {address}, but is too short for a vote");
+        return Err(AmbiguousPrefixError(message));
     }
+    Ok(address)
 }
 
 #[cfg(test)]

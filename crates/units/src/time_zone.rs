@@ -5,17 +5,21 @@ use jiff::tz::TimeZone;
 /// The database as text, with a line `L NEW OLD` for each zone that was renamed.
 const DATABASE_SOURCE: &str = "/usr/share/zoneinfo/tzdata.zi";
 
-/// Browsers still use old names such as `Asia/Calcutta`, for which newer systems have no file.
+/// Looks up a zone by its present name, or by a former one. Browsers still use old names such as
+/// `Asia/Calcutta`, for which newer systems have no file.
 pub fn find(name: &str) -> Option<TimeZone> {
     // Exported monitors name it, and must open on a system without the database.
     if name.eq_ignore_ascii_case("UTC") {
         return Some(TimeZone::UTC);
     }
-    TimeZone::get(name).ok().or_else(|| {
-        let source = std::fs::read_to_string(DATABASE_SOURCE).ok()?;
-        let mut links = source.lines().filter_map(|line| line.strip_prefix("L ")?.split_once(' '));
-        TimeZone::get(links.find(|(_, old)| *old == name)?.0).ok()
-    })
+    if let Ok(zone) = TimeZone::get(name) {
+        return Some(zone);
+    }
+
+    let source = std::fs::read_to_string(DATABASE_SOURCE).ok()?;
+    let mut links = source.lines().filter_map(|line| line.strip_prefix("L ")?.split_once(' '));
+    let (new_name, _) = links.find(|(_, old)| *old == name)?;
+    TimeZone::get(new_name).ok()
 }
 
 /// Checks the name of a zone, and returns it as the database spells it. An empty text means none.

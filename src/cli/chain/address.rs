@@ -81,11 +81,11 @@ impl Address {
         };
 
         let address = &address.trim().replace('…', "...");
-        if !address
+        let is_well_formed = address
             .replace("...", "")
             .bytes()
-            .all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
-        {
+            .all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
+        if !is_well_formed {
             return Err(CommandError::new(
                 Exit::Usage,
                 "character",

@@ -46,7 +46,7 @@ struct PrintedBlocks {
 }
 
 impl Follow {
-    /// Prints until it is stopped, or its reader has gone.
+    /// Prints blocks until it is stopped, or until its output is closed.
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let api = global.client()?;
         let next = match self.from {
@@ -56,20 +56,21 @@ impl Follow {
         let mut printed = PrintedBlocks { points: Vec::new(), next };
 
         // No signal handler is installed, so Ctrl-C works even while the output is blocked.
-        let mut is_gone = false;
+        let mut is_unreachable = false;
         loop {
             match printed.print_new(&api, out) {
-                Ok(true) => is_gone = false,
-                Ok(false) => {
-                    is_gone = false;
-                    sleep(POLL_INTERVAL);
+                Ok(has_more) => {
+                    is_unreachable = false;
+                    if !has_more {
+                        sleep(POLL_INTERVAL);
+                    }
                 }
                 // The node may be restarting.
                 Err(failure) if failure.exit() == Exit::Unreachable => {
-                    if !is_gone {
+                    if !is_unreachable {
                         print_stderr(format_args!("{}; waiting for it", failure.line()));
                     }
-                    is_gone = true;
+                    is_unreachable = true;
                     sleep(POLL_INTERVAL);
                 }
                 Err(failure) => return Err(failure),
@@ -91,7 +92,8 @@ impl PrintedBlocks {
         let answer: BlocksDocument = api.fetch_json(&path)?;
         let count = answer.blocks.len();
         for block in answer.blocks {
-            if !self.push(&block) {
+            let extends_printed = self.push(&block);
+            if !extends_printed {
                 // The chain was reorganised since the previous request.
                 return Ok(true);
             }

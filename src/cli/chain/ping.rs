@@ -75,13 +75,10 @@ impl Ping {
             return Err(CommandError::usage(message));
         }
 
-        let network = match (&self.network, &global.config) {
-            (Some(_), Some(_)) => {
-                let message = "--network and --config exclude each other";
-                return Err(CommandError::usage(message));
-            }
-            (named, _) => global.network(named.as_deref())?,
-        };
+        if self.network.is_some() && global.config.is_some() {
+            return Err(CommandError::usage("--network and --config exclude each other"));
+        }
+        let network = global.network(self.network.as_deref())?;
         let host = self.node.parse::<HostPort>().map_err(|error| {
             CommandError::new(Exit::Usage, "endpoint", format!("{} is no HOST:PORT", self.node))
                 .action(error.to_string())
@@ -108,9 +105,9 @@ async fn send_pings(client: &mut PeerClient<'_>, count: u64) -> Result<Replies, 
         loop {
             let message = client.receive().await?;
             // A node whose clock is not set says so in a pong with another nonce.
-            let is_extra =
+            let has_other_nonce =
                 matches!(*message, PeerMessage::Pong { nonce: other, .. } if other != nonce);
-            if is_extra {
+            if has_other_nonce {
                 continue;
             }
             let is_answered = replies.receive(&message, clock.now().wall.0, asked.elapsed());

@@ -83,8 +83,10 @@ impl Round {
 /// Has the node ask the voters, and says why too few answer. The health of an idle network shows
 /// that only after some minutes.
 fn why_no_quorum(api: &ApiClient) -> Option<String> {
-    let failure =
-        api.fetch_text("/v1/fresh").err().filter(|failure| failure.has_code("no_quorum"))?;
+    let failure = api.fetch_text("/v1/fresh").err()?;
+    if !failure.has_code("no_quorum") {
+        return None;
+    }
     let advice = failure.advice().filter(|advice| *advice != ADVICE_TO_WRITE)?;
     Some(format!("no write could be sealed: {}; {advice}", failure.message()))
 }

@@ -427,7 +427,7 @@ mod tests {
         };
 
         let all = NoticesDocument { notices: vec![poll], ..NoticesDocument::default() };
-        match (Answer { poll: None, answer: typed.to_owned() }).into_order(all) {
+        match (Answer { poll: None, answer: typed.to_owned() }).into_request(all) {
             Ok(NoticeRequest::Answer { answer, .. }) => Some(answer),
             _ => None,
         }

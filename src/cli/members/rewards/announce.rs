@@ -110,7 +110,8 @@ fn is_whole_id(text: &str) -> bool {
     ID_CHARS.contains(&text.len()) && PayoutReport::is_transaction_id(text)
 }
 
-/// A wrong time would move the payout into another year of the holders' tax lists.
+/// Fails if the payout cannot have been mined at `mined_at`. A wrong time would move it into
+/// another year of the holders' tax lists.
 fn check_mined_at(
     mined_at: Option<Timestamp>,
     last_round: Round,
@@ -329,9 +330,9 @@ fn make_report(
     })
 }
 
-/// A mistyped address would leave its holder with an amount that has never come. It is no error,
-/// since a restart of the network can take a payee's shares away. `written` begins with the `named`
-/// addresses, in the form that the report has.
+/// Warns of each `--except` that names no payee, since a mistyped address would show its holder an
+/// amount that has never come. It is no error, since a restart of the network can take a payee's
+/// shares away. `written` begins with the `named` addresses, in the form that the report has.
 fn warn_of_unknown_exceptions(named: &[String], written: &[String], payees: &[FigureDocument]) {
     let rewards = payees.iter().filter_map(|payee| parse_payee(payee.reward.as_ref()?));
     let rewards = Vec::from_iter(rewards);

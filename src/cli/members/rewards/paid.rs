@@ -20,7 +20,7 @@ use hypernode_core::types::clock::Round;
 use hypernode_rewards::payout::ID_DIGITS;
 use serde::Deserialize;
 
-/// It is hidden, so that `mv *` and `rm *` leave it in place.
+/// The file name of the record. It is hidden, so that `mv *` and `rm *` leave it in place.
 pub(super) const RECORD_NAME: &str = ".paid-rounds";
 const RECORD_HEAD: &str = "# These payouts count as paid, wherever their files are.\n\
     # To redo the last one, which you have not sent, delete its line and its two files.\n";
@@ -38,8 +38,8 @@ pub(super) struct Payout {
     pub network: Option<String>,
 }
 
-/// The payouts of a directory, each with a file that shows it. That is a record only if the
-/// payout's own files are gone.
+/// The payouts of a directory, each with the path of a file that shows it. The path is that of a
+/// record only if the payout's own files are gone.
 pub(super) type Payouts = BTreeMap<Payout, PathBuf>;
 
 /// A payout, and the file that shows it.
@@ -312,7 +312,8 @@ fn cannot_search(folder: &Path, error: &io::Error) -> CommandError {
 fn read_content(path: &Path, name: &str) -> Result<Content, CommandError> {
     let is_small_file = fs::metadata(path)
         .is_ok_and(|metadata| metadata.is_file() && metadata.len() <= FILE_BYTES_MAX);
-    if !is_small_file || ![".json", ".csv", ".txt", "paid"].iter().any(|mark| name.contains(mark)) {
+    let has_payout_name = [".json", ".csv", ".txt", "paid"].iter().any(|mark| name.contains(mark));
+    if !is_small_file || !has_payout_name {
         return Ok(Content::Unrelated);
     }
 

@@ -76,8 +76,9 @@ fn make_plan(options: &Rewards, rounds: u32) -> Result<PayoutPlan, CommandError>
         ticker: options.ticker.clone(),
     };
 
-    let values = [&plan.amount, &plan.per_round, &plan.block_share].into_iter().flatten().count();
-    if values > 1 || rounds > 0 && (options.from.is_none() || values == 0) {
+    let prices = [&plan.amount, &plan.per_round, &plan.block_share].into_iter().flatten().count();
+    let is_incomplete = rounds > 0 && (options.from.is_none() || prices == 0);
+    if prices > 1 || is_incomplete {
         let message = "--every needs --from, and one of --amount, --per-round and --block-share";
         return Err(CommandError::usage(message));
     }
@@ -100,7 +101,8 @@ fn round_of(bound: Option<PeriodBound>) -> Result<Round, CommandError> {
     }
 }
 
-/// Beside a percentage, a bare number could be meant as coins or as another percentage.
+/// Fails if a plan with a percentage has a `--then` without a unit. Its bare number could be meant
+/// as coins or as another percentage.
 fn require_units(options: &Rewards) -> Result<(), CommandError> {
     let has_share = options.block_share.is_some() || options.then.iter().any(LaterStep::is_share);
     if !has_share {
@@ -188,7 +190,7 @@ pub(super) fn show(api: &ApiClient, is_json: bool, out: &mut Output) -> CommandR
     Ok(Exit::Done)
 }
 
-/// A mistyped round shows by its date.
+/// Prints the date on which each step of the plan begins, so that a mistyped round stands out.
 fn print_dates(
     plan: &PayoutPlan,
     unit: &str,

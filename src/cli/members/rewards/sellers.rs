@@ -60,15 +60,15 @@ fn fetch_registrations(
     api: &ApiClient,
 ) -> Result<RegistrationsDocument, CommandError> {
     let mut seals = Vec::new();
-    let mut next = from;
+    let mut page_from = from;
     loop {
-        let path = format!("/v1/ledger/registrations?from={next}&to={to}");
+        let path = format!("/v1/ledger/registrations?from={page_from}&to={to}");
         let mut answer: RegistrationsDocument = api.fetch_json(&path)?;
         let last = answer.seals.last().map(|seal| seal.round);
         seals.append(&mut answer.seals);
 
         match last {
-            Some(last) if (next..to).contains(&last) => next = last.next(),
+            Some(last) if (page_from..to).contains(&last) => page_from = last.next(),
             _ => return Ok(RegistrationsDocument { seals, ..answer }),
         }
     }
