@@ -10,8 +10,8 @@ pub fn is_batch(text: &str) -> bool {
 }
 
 /// Whether the text of a record speaks for its member about the state of a program, as marks and
-/// roots do. Only the member's own runner may write such a record. A part counts too, since it could
-/// hide a root. Calls are only data, and every member skips a text that is no batch.
+/// roots do. Only the member's own runner may write such a record. A part counts too, since it
+/// could hide a root. Calls are only data, and every member skips a text that is no batch.
 pub fn is_runner_only_record(text: &str) -> bool {
     Batch::parse(text).is_some_and(|batch| !batch.entries.iter().all(is_data))
 }

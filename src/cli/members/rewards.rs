@@ -412,7 +412,7 @@ impl Rewards {
                     "the next payout begins with round {round}, and its period is empty or not sealed yet"
                 ),
                 // The period has no end, so not even its first round is sealed.
-None if end_query.is_empty() => "no round of this period is sealed yet".to_owned(),
+                None if end_query.is_empty() => "no round of this period is sealed yet".to_owned(),
                 None => return failure,
             };
             CommandError::new(Exit::Failed, "not_found", message)

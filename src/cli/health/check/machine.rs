@@ -257,8 +257,8 @@ fn check_port_is_free(listen: Endpoint) -> Finding {
     }
 }
 
-/// Checks that the page's port can be bound. A failure is only a warning if the node would start
-/// without that port.
+/// Checks that the page's port can be bound. A failure is only a warning if the port is optional,
+/// or only for the home network.
 fn check_page_port(port: &HttpPortConfig) -> Option<Finding> {
     let error = tcp::bind(port.at).err()?;
     // The service may have a right to low ports that this user lacks.

@@ -247,7 +247,7 @@ pub(crate) fn decisions_table(list: &[DecisionDocument], out: &Output) -> String
     table.render_to_width(out.columns()) + &notes
 }
 
-/// Lines for `/etc/hosts`: one for each known IP address, and a comment for each member without one.
+/// Lines for `/etc/hosts`: one for each known IP, and a comment for each member without one.
 pub(crate) fn hosts_file(document: &MembersDocument) -> String {
     document.members.iter().flat_map(host_lines).collect::<Vec<_>>().join("\n")
 }

@@ -39,8 +39,8 @@ struct PublishedPayout<'a> {
 }
 
 impl PayoutDirectory {
-    /// Opens the directory. A directory without payouts is accepted only if the first round is given
-    /// (`has_first_round`), since a mistyped path would otherwise pay everything again.
+    /// Opens the directory. A directory without payouts is accepted only if the first round is
+    /// given (`has_first_round`), since a mistyped path would otherwise pay everything again.
     pub(super) fn open(
         path: &Path,
         has_first_round: bool,
