@@ -111,7 +111,9 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
     let arguments = join_printed_times(expand_home(arguments));
     let mut words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     // People expect these options to work, although `version` is a command here.
-    if let Some(first @ &mut ("--version" | "-V")) = words.first_mut() {
+    if let Some(first) = words.first_mut()
+        && matches!(*first, "--version" | "-V")
+    {
         *first = "version";
     }
 
@@ -210,9 +212,10 @@ fn expand_home(mut arguments: Vec<String>) -> Vec<String> {
     let is_text = command == ["write"] || SIDE_PRODUCTS.syntax(&command).dash_advice.is_some();
 
     for at in 0..arguments.len() {
+        let follows_node_option = at > 0 && matches!(&*arguments[at - 1], "--config" | "--api");
         let names_node = arguments[at].starts_with("--config")
             || arguments[at].starts_with("--api")
-            || at > 0 && matches!(&*arguments[at - 1], "--config" | "--api");
+            || follows_node_option;
         if (!is_text || names_node)
             && let Some(word) = home::expand_argument(&arguments[at])
         {

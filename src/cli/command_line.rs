@@ -1,4 +1,4 @@
-//! A command line, read as far as is needed to accept it in the order in which people type it.
+//! Splits a command line by command, so that options are accepted wherever people type them.
 //!
 //! argh takes an option only between the command that declares it and the next command word. But
 //! `--config`, `--api` and `--json` mean the same everywhere, so they may stand anywhere. They are
@@ -87,15 +87,15 @@ impl<'a> CommandLine<'a> {
         // An option that no command takes goes to the last one, so that argh refuses it. But if a
         // command word is missing or mistyped, the option is dropped, so that argh reports that
         // word instead.
-        let last = levels.len() - 1;
-        let last = levels[last].info.commands.is_empty().then_some(last);
+        let last_level = levels.len() - 1;
+        let final_command_at = levels[last_level].info.commands.is_empty().then_some(last_level);
         let mut line = CommandLine { levels, global: Vec::new(), wants_json };
-        for option in movable {
-            let declared_at = line.levels.iter().rposition(|level| level.declares(option.0));
-            if line.takes_global(option.0) {
-                line.global.push(option);
-            } else if let Some(at) = declared_at.or(last) {
-                line.levels[at].options.push(option);
+        for (name, value) in movable {
+            let declared_at = line.levels.iter().rposition(|level| level.declares(name));
+            if line.takes_global(name) {
+                line.global.push((name, value));
+            } else if let Some(at) = declared_at.or(final_command_at) {
+                line.levels[at].options.push((name, value));
             }
         }
         line
@@ -194,11 +194,11 @@ impl<'a> CommandLevel<'a> {
     /// text or a file has that name.
     fn has_help_as_argument(&self) -> bool {
         let takes_words = self.info.commands.is_empty() && !self.info.positionals.is_empty();
-        let takes_any = matches!(
+        let takes_free_text = matches!(
             self.name,
             Some("write" | "get" | "put" | "delete" | "admit" | "decline" | "drop" | "gone")
         );
-        let is_meant = takes_any || self.other_words.len() > 1 || Path::new("help").is_file();
+        let is_meant = takes_free_text || self.other_words.len() > 1 || Path::new("help").is_file();
         let has_dash = self.other_words.iter().any(|word| word.starts_with('-'));
         takes_words && self.other_words.contains(&"help") && !has_dash && is_meant
     }

@@ -1,5 +1,5 @@
-//! What a command uses when no node is named, installed or in the working directory: a devnet
-//! there. That is a guess, so the command says so.
+//! Falls back to the devnet in the working directory, when no node is named, installed or
+//! configured there. That is a guess, so the command says which node it asks.
 //!
 //! In a directory where anybody may write, such as `/tmp`, only the user's own configuration
 //! counts.
@@ -24,8 +24,8 @@ pub(crate) const DEVNET_NODE: &str = "devnet/node-1";
 
 /// Whether this command is to ask [`DEVNET_NODE`].
 pub(crate) fn asks_devnet(line: &CommandLine<'_>) -> bool {
-    let naming = ["--config", "--api", "--network", "--data-dir"];
-    if !line.declares("--config") || naming.iter().any(|option| line.has(option)) {
+    let node_options = ["--config", "--api", "--network", "--data-dir"];
+    if !line.declares("--config") || node_options.iter().any(|option| line.has(option)) {
         return false;
     }
     let user = rustix::process::geteuid().as_raw();
@@ -44,7 +44,7 @@ pub(crate) fn asks_devnet(line: &CommandLine<'_>) -> bool {
     })
 }
 
-/// Says how to name the devnet, if a command has found no running node and has not asked that one.
+/// Says how to name the devnet here, if a command that names no node has found none running.
 pub(crate) fn point_to_devnet(failure: CommandError, line: &CommandLine<'_>) -> CommandError {
     let is_unnamed = failure.is_not_running() && !line.has("--config") && !line.has("--api");
     if is_unnamed && has_trusted_devnet(Path::new("."), rustix::process::geteuid().as_raw()) {
@@ -96,8 +96,8 @@ fn name_devnet_command(config: &Path) -> String {
 
 fn has_devnet_ended(config: &Path) -> bool {
     let settings = Layers::read(Some(config)).and_then(|layers| layers.settings());
-    let devnet = settings.ok().and_then(|settings| settings.lives_with);
-    devnet.is_some_and(|id| !Path::new(&format!("/proc/{id}")).exists())
+    let devnet_pid = settings.ok().and_then(|settings| settings.lives_with);
+    devnet_pid.is_some_and(|pid| !Path::new(&format!("/proc/{pid}")).exists())
 }
 
 /// Whether a command only shows or adds something. One that runs a node, votes, pays, deletes or

@@ -1,7 +1,7 @@
 //! Says when an answer comes from a node that may lack the newest blocks.
 //!
-//! Such a node knows no payout, member or record that is in those blocks. Its "none" would mislead,
-//! so all commands that show the chain get the same caveat, in one place.
+//! Such a node knows no payout, member or record that is in those blocks. An answer that something
+//! does not exist would mislead, so every command that shows the chain gets a caveat from here.
 //!
 //! May import: nothing else of the commands.
 

@@ -62,7 +62,7 @@ fn parse_bucket(
     endpoint: Option<String>,
     environment: &dyn Fn(&str) -> Option<String>,
 ) -> Result<Bucket, CommandError> {
-    let first = |names: &[&str]| {
+    let first_set = |names: &[&str]| {
         names
             .iter()
             .filter_map(|name| environment(name))
@@ -70,7 +70,7 @@ fn parse_bucket(
             .find(|text| !text.is_empty())
     };
     let secret = |name: &str| {
-        first(&[name]).ok_or_else(|| {
+        first_set(&[name]).ok_or_else(|| {
             CommandError::new(Exit::Configuration, "configuration", format!("{name} is not set"))
                 .action("set it in the environment; sudo passes it on only with -E")
         })
@@ -86,7 +86,7 @@ fn parse_bucket(
     }
 
     let region =
-        first(&["AWS_REGION", "AWS_DEFAULT_REGION"]).unwrap_or(DEFAULT_S3_REGION.to_owned());
+        first_set(&["AWS_REGION", "AWS_DEFAULT_REGION"]).unwrap_or(DEFAULT_S3_REGION.to_owned());
     if !is_word(&region) {
         return Err(CommandError::new(
             Exit::Configuration,
@@ -98,7 +98,7 @@ fn parse_bucket(
 
     Ok(Bucket {
         endpoint: endpoint
-            .or_else(|| first(&["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]))
+            .or_else(|| first_set(&["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]))
             .map(|endpoint| normalize_endpoint(&endpoint))
             .transpose()?,
         region,
@@ -106,9 +106,9 @@ fn parse_bucket(
         prefix: prefix.join("/"),
         access_key: secret("AWS_ACCESS_KEY_ID")?,
         secret_key: secret("AWS_SECRET_ACCESS_KEY")?,
-        session_token: first(&["AWS_SESSION_TOKEN"])
+        session_token: first_set(&["AWS_SESSION_TOKEN"])
             .filter(|token| !token.contains(char::is_control)),
-        certificates: first(&["AWS_CA_BUNDLE"]),
+        certificates: first_set(&["AWS_CA_BUNDLE"]),
     })
 }
 

@@ -98,10 +98,10 @@ impl Archive {
             Action::Push(push) => push.run(global, out),
             Action::Check(check) => check.run(global, out),
             Action::Restore(Restore { url, endpoint, replace }) => {
-                let place = archive_url::parse(&url, endpoint)?;
+                let store = archive_url::parse(&url, endpoint)?;
                 let node = Node::read(global.config())?;
                 let filled = node.restore_database(url.trim(), replace, |target, progress| {
-                    objects::restore(&place, target, progress)
+                    objects::restore(&store, target, progress)
                 })?;
                 filled.print("archive.restore", global.json, out)
             }
@@ -111,13 +111,13 @@ impl Archive {
 
 impl Check {
     fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        let place = archive_url::parse(&self.url, self.endpoint)?;
+        let store = archive_url::parse(&self.url, self.endpoint)?;
         let node = Node::read(global.config())?;
-        let mut line = Progress::new();
-        let checked = objects::check(&place, &node.config.network, &mut |done, all| {
-            line.show(format_args!("read {done} of {all} objects"))
+        let mut progress = Progress::new();
+        let checked = objects::check(&store, &node.config.network, &mut |done, all| {
+            progress.show(format_args!("read {done} of {all} objects"))
         });
-        drop(line);
+        drop(progress);
         let url = self.url.trim();
         let contents = checked.map_err(|error| failure(url, error))?;
         require_snapshots(url, &contents.spaces_lacking_snapshot)?;
@@ -151,10 +151,8 @@ impl Push {
         let _ = ArchiveState::record_start(data_dir, unix_seconds());
         let pushed = store.and_then(|store| push(&node, url, &store, size * 1024));
         let error = pushed.as_ref().err().map(CommandError::message);
-        warn_if_unwritten(
-            "the result of this push",
-            ArchiveState::record_end(data_dir, unix_seconds(), error),
-        );
+        let recorded = ArchiveState::record_end(data_dir, unix_seconds(), error);
+        warn_if_unwritten("the result of this push", recorded);
 
         let pushed = pushed?;
         if global.json {
@@ -180,19 +178,17 @@ fn unix_seconds() -> u64 {
 fn push(
     node: &Node,
     url: &str,
-    place: &ObjectStore,
+    store: &ObjectStore,
     segment_bytes: usize,
 ) -> Result<Pushed, CommandError> {
     let data_dir = &node.config.data_dir;
     let pushed = node.with_database_snapshot(url, |database, source| {
-        if let ObjectStore::Directory(dir) = place {
+        if let ObjectStore::Directory(dir) = store {
             disks::check_archive_mounted(data_dir, dir)?;
-            warn_if_unwritten(
-                "the archive's mount point",
-                disks::remember_mount_point(data_dir, dir),
-            );
+            let recorded = disks::remember_mount_point(data_dir, dir);
+            warn_if_unwritten("the archive's mount point", recorded);
         }
-        objects::push(database, source, place, segment_bytes, &mut progress_printer("pushed"))
+        objects::push(database, source, store, segment_bytes, &mut progress_printer("pushed"))
     })?;
     let done = format!("the chain is pushed up to seal {}", pushed.seal);
     require_snapshots(url, &pushed.missing_snapshots).map_err(|failure| failure.after(&done))?;

@@ -174,9 +174,9 @@ impl DamageResponse {
 
 fn show(out: &mut Output, json: bool, file: Option<&Path>) -> CommandResult {
     let layers = Layers::read(file)?;
-    let objection = DamageResponse::find(file);
-    let problem = objection.as_ref().map(|objection| objection.failure.message_and_advice());
-    let kept_value = |key| objection.as_ref()?.kept_value(key, &layers);
+    let damage = DamageResponse::find(file);
+    let problem = damage.as_ref().map(|damage| damage.failure.message_and_advice());
+    let kept_value = |key| damage.as_ref()?.kept_value(key, &layers);
 
     if json {
         let mut settings = Vec::new();
@@ -195,7 +195,8 @@ fn show(out: &mut Output, json: bool, file: Option<&Path>) -> CommandResult {
     }
 
     let is_narrow = out.is_narrow();
-    let mut table = Table::new(&["key", "value", "from"][..if is_narrow { 2 } else { 3 }]);
+    let columns: &[&str] = if is_narrow { &["key", "value"] } else { &["key", "value", "from"] };
+    let mut table = Table::new(columns);
     for key in SettingKey::all() {
         let (value, source) = layers.text_and_source(key);
         let (value, from) = match kept_value(key) {
@@ -224,14 +225,14 @@ fn show(out: &mut Output, json: bool, file: Option<&Path>) -> CommandResult {
 fn check(out: &mut Output, json: bool, file: Option<&Path>) -> CommandResult {
     let layers = Layers::read_leniently(file)?;
     let faults = layers.faults();
-    // A mistake in a line is also what the node objects to.
-    let objection = if faults.is_empty() { DamageResponse::find(file) } else { None };
-    let valid = faults.is_empty() && objection.is_none();
+    // A faulty line also counts as damage, and must not be reported twice.
+    let damage = if faults.is_empty() { DamageResponse::find(file) } else { None };
+    let valid = faults.is_empty() && damage.is_none();
     let exit = if valid { Exit::Done } else { Exit::Configuration };
 
     if json {
         let errors =
-            faults.into_iter().map(finding).chain(objection.map(DamageResponse::into_finding));
+            faults.into_iter().map(finding).chain(damage.map(DamageResponse::into_finding));
         let file = layers.file.as_deref();
         let files = layers.raw.files();
         let verdict = Verdict { file, files, valid, errors: errors.collect() };
@@ -243,7 +244,7 @@ fn check(out: &mut Output, json: bool, file: Option<&Path>) -> CommandResult {
     for fault in &faults {
         out.line(format_args!("{}: {error}: {}; {}", fault.source, fault.message(), fault.action))?;
     }
-    if let Some(DamageResponse { failure, .. }) = objection {
+    if let Some(DamageResponse { failure, .. }) = damage {
         out.line(format_args!("{error}: {}", failure.message_and_advice()))?;
     }
     if !valid {
