@@ -280,11 +280,11 @@ impl InspectedDb {
         }
 
         if !verdict.valid {
-            let more = verdict.error_count - verdict.errors.len();
-            if more > 0 {
-                out.line(format_args!("… and {more} more"))?;
+            let unlisted = verdict.error_count - verdict.errors.len();
+            if unlisted > 0 {
+                out.line(format_args!("… and {unlisted} more"))?;
             }
-            if more == 0 && verdict.errors.iter().all(|finding| finding.table == "journal") {
+            if unlisted == 0 && verdict.errors.iter().all(|finding| finding.table == "journal") {
                 return out.line(format_args!(
                     "only the journal in {dir} is damaged; leave the database where it is and start the node: \
                      it fetches what it lacks from the other members, if there are any. Check the disk too."

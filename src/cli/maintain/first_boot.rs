@@ -47,7 +47,9 @@ impl FirstBoot {
             return Ok(Exit::Done);
         };
 
-        mistakes.iter().try_for_each(|mistake| out.line(mistake))?;
+        for mistake in &mistakes {
+            out.line(mistake)?;
+        }
         if mistakes.is_empty() {
             out.line(if self.check { "The file is right." } else { "The board is set up." })?;
             return Ok(Exit::Done);

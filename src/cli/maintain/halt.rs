@@ -1,4 +1,5 @@
-//! `halt show|clear`: what stopped a node for good, and letting it go on (`docs/operate/sign-state.md`).
+//! `halt show|clear`: shows why a node has halted, or lets it go on
+//! (`docs/operate/sign-state.md`).
 
 use std::path::Path;
 
@@ -62,8 +63,9 @@ impl Show {
                 // The database is opened read-only, so that the evidence can be saved from a full
                 // or read-only disk.
                 let config = Layers::read(global.config())?.settings()?;
-                let database = ReadOnlyStore::open(data_dir(&config)?, config.network.id());
-                to_json(&read_halt_document(database.map_err(store_failure)?.reader())?)
+                let database = ReadOnlyStore::open(data_dir(&config)?, config.network.id())
+                    .map_err(store_failure)?;
+                to_json(&read_halt_document(database.reader())?)
             }
             text => text?,
         };
@@ -94,7 +96,8 @@ impl Clear {
 
         // This also clears a halt record that cannot be decoded.
         store.persist(&halt::clear()).map_err(store_failure)?;
-        // A database that was not closed cleanly must stay so, or the node would not check it.
+        // A database that was not closed cleanly must keep that mark, or the node would not check
+        // it at its next start.
         if store.was_clean() {
             store.close().map_err(store_failure)?;
         }
@@ -158,12 +161,12 @@ fn data_dir(config: &Settings) -> Result<&Path, CommandError> {
     Ok(&config.data_dir)
 }
 
-fn read_halt_document(reader: StoreView<'_>) -> Result<HaltDocument, CommandError> {
-    let document = match halt::Halt::open(&reader) {
+fn read_halt_document(db: StoreView<'_>) -> Result<HaltDocument, CommandError> {
+    let document = match halt::Halt::open(&db) {
         Ok(halt) => HaltDocument::new(halt.record()),
         Err(_) => HaltDocument::unreadable(),
     };
-    reader.finish().map_err(store_failure)?;
+    db.finish().map_err(store_failure)?;
     Ok(document)
 }
 

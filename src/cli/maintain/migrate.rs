@@ -1,5 +1,7 @@
-//! `db migrate`: the arguments and output of `services::migrate`, and the check with which all
-//! other commands point to it.
+//! `db migrate`: the arguments and output of `services::migrate`.
+//!
+//! This file also has the check that makes all other commands advise `db migrate` when they meet
+//! files of the old format.
 
 use std::path::{Path, PathBuf};
 
@@ -35,7 +37,9 @@ impl Migrate {
             .action("name that of the old node with --config"));
         }
         let report = migrate(&layers)?;
-        report.warnings.iter().for_each(|warning| print_stderr(format_args!("warning: {warning}")));
+        for warning in &report.warnings {
+            print_stderr(format_args!("warning: {warning}"));
+        }
         if global.json {
             out.json("db.migrate", &report)?;
         } else {
@@ -55,8 +59,8 @@ fn print(report: &Migration, out: &mut Output) -> Result<(), CommandError> {
         let seals = format_count(*seals, "seal");
         out.line(format_args!("old chain    {}: {blocks}, {seals}", file.display()))?;
     }
-    for path in report.kept.iter().map(PathBuf::as_path).map(Path::display) {
-        out.line(format_args!("kept         {path}"))?;
+    for path in &report.kept {
+        out.line(format_args!("kept         {}", path.display()))?;
     }
     out.line(format_args!("new network  {network}, id {network_id}"))?;
     out.line("Each founder migrates, and must see this id. Then start the nodes.")
@@ -75,7 +79,7 @@ pub(crate) fn refuse_old_files(line: &CommandLine<'_>) -> Result<(), CommandErro
     let message = format!("{} is from the early version with database format 1", old.display());
     let config = config.map_or("FILE".to_owned(), shell_quote);
     let action = format!("stop the node, and run `hypernode db migrate --config {config}`");
-    // For `check`, 2 says that something is critical.
+    // `check` exits like a monitoring plugin, where the code 2 means "critical".
     let exit = if command == ["check"] { Exit::Usage } else { Exit::Configuration };
     let failure = CommandError::new(exit, "old_format", message).action(action);
 
@@ -96,9 +100,10 @@ fn find_old_format_path(line: &CommandLine<'_>) -> Option<(PathBuf, Option<PathB
         return chain::is_old(&dir).then_some((dir, None));
     }
 
-    let is_checked = matches!(command[..], ["network", "check" | "line"]);
-    let checked = if is_checked { line.last_argument().map(PathBuf::from) } else { None };
-    if let Some(file) = path("--network").or(checked) {
+    let takes_network_file = matches!(command[..], ["network", "check" | "line"]);
+    let network_argument =
+        if takes_network_file { line.last_argument().map(PathBuf::from) } else { None };
+    if let Some(file) = path("--network").or(network_argument) {
         let is_built_in = ["main", "test"].map(Path::new).contains(&file.as_path());
         return (!is_built_in && network::is_old(&file)).then_some((file, None));
     }

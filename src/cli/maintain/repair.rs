@@ -1,4 +1,5 @@
-//! `repair`: the page of a node that cannot start, as a command (`docs/operate/repair.md`).
+//! `repair`: lists and makes the repairs that a node offers on its page when it cannot start
+//! (`docs/operate/repair.md`).
 
 use std::io::{self, BufRead, IsTerminal, Read};
 use std::path::{Path, PathBuf};
@@ -37,9 +38,8 @@ pub(crate) struct Repair {
 
 impl Repair {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
-        if self.file.is_some()
-            != matches!(self.way, Some(RepairAction::Backup | RepairAction::Download))
-        {
+        let needs_file = matches!(self.way, Some(RepairAction::Backup | RepairAction::Download));
+        if self.file.is_some() != needs_file {
             return Err(CommandError::usage(
                 "backup and download need --file, and no other repair takes it",
             ));
@@ -76,7 +76,11 @@ impl Repair {
 
         let warning = match &opened {
             Some((_, summary)) => Some(format!("this is the backup of {summary}")),
-            None => way.is_irreversible().then(|| way.describe().1.trim_end_matches('.').into()),
+            None if way.is_irreversible() => {
+                let (_, explanation) = way.describe();
+                Some(explanation.trim_end_matches('.').into())
+            }
+            None => None,
         };
         if !self.yes
             && let Some(warning) = warning

@@ -131,8 +131,8 @@ impl SignState {
         match self.action {
             Action::Show(Show { config, json }) => {
                 let config = Layers::read(config.as_deref())?.settings()?;
-                let look = SignStateFile::look(&config.sign_dir).map_err(sign_state_failure)?;
-                show(out, json, &look, &config.network)
+                let summary = SignStateFile::look(&config.sign_dir).map_err(sign_state_failure)?;
+                show(out, json, &summary, &config.network)
             }
             Action::Export(Export { retire, config }) => export(out, retire, config.as_deref()),
             Action::Import(Import { config, json, file }) => {
@@ -193,17 +193,17 @@ fn import(
     };
 
     let key = secret::read(&config.key)?.public();
-    let brought = Document::parse(&text)
+    let imported = Document::parse(&text)
         .and_then(|document| document.state(&config.network, key))
         .map_err(|why| {
             bad_export(&why)
                 .action("nothing was changed; export again where this key was used last")
         })?;
-    refuse_future_signatures(&brought, &config.network)?;
+    refuse_future_signatures(&imported, &config.network)?;
 
     let mut guard = SignStateFile::open(&config.sign_dir, config.network.id(), key)
         .map_err(sign_state_failure)?;
-    let merged = guard.state().try_merged(&brought).map_err(|error| {
+    let merged = guard.state().try_merged(&imported).map_err(|error| {
         CommandError::new(Exit::Damaged, "signed_twice", "the two cannot be of one node")
             .with_cause(&*error)
             .action("this key has signed twice: keep all its nodes down and find out which")
@@ -211,7 +211,7 @@ fn import(
 
     // If neither state is known to be complete, the node must listen before it signs.
     let is_either_proven = guard.state().protection == ProtectionState::Proven
-        || brought.protection == ProtectionState::Proven;
+        || imported.protection == ProtectionState::Proven;
     let state = if is_either_proven {
         sign::SignState { protection: ProtectionState::Proven, ..merged }
     } else {
@@ -219,9 +219,9 @@ fn import(
     };
     guard.record(SignRecord::Correction(state)).map_err(sign_state_failure)?;
 
-    let look =
+    let summary =
         SignStateSummary { network_id: config.network.id(), public_key: key, state: guard.state() };
-    show(out, json, &look, &config.network)
+    show(out, json, &summary, &config.network)
 }
 
 /// An import never takes anything back, and a key never signs before its last signature. So a
@@ -239,7 +239,12 @@ fn refuse_future_signatures(
 
     // A key whose clock was ahead has signed far slots, too. But its sign state knows that the
     // slots before them are free.
-    let is_taken = |ms| network.clock.at(now.plus(ms)).is_some_and(|at| !state.is_free(at.0, at.1));
+    let is_taken = |ahead_ms| {
+        network
+            .clock
+            .at(now.plus(ahead_ms))
+            .is_some_and(|(round, slot)| !state.is_free(round, slot))
+    };
 
     let why = match state.vote {
         Some(VoteRecord { index, .. }) if index > SealIndex(seals_max) => format!(
@@ -267,13 +272,18 @@ fn wait(out: &mut Output, json: bool, config: Option<&Path>) -> CommandResult {
     let config = Layers::read(config)?.settings()?;
     let key = secret::read(&config.key)?.public();
     let guard = mark_waiting(&config, key)?;
-    let look =
+    let summary =
         SignStateSummary { network_id: config.network.id(), public_key: key, state: guard.state() };
-    show(out, json, &look, &config.network)
+    show(out, json, &summary, &config.network)
 }
 
-fn show(out: &mut Output, json: bool, look: &SignStateSummary, network: &Network) -> CommandResult {
-    let SignStateSummary { network_id, public_key, state } = look;
+fn show(
+    out: &mut Output,
+    json: bool,
+    summary: &SignStateSummary,
+    network: &Network,
+) -> CommandResult {
+    let SignStateSummary { network_id, public_key, state } = summary;
     if json {
         let document = Document::new(network, *public_key, state).with_id(*network_id);
         out.line(document.to_json())?;

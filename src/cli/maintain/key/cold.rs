@@ -45,8 +45,8 @@ struct ColdKeyReport<'a> {
 }
 
 impl Cold {
-    /// Makes the file before it writes the order, so that the same command goes on after an
-    /// interruption.
+    /// Makes the file before it submits the key replacement, so that the same command can go on
+    /// after an interruption.
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         // The node is asked first, so that a missing one is reported. Without a configuration, the
         // steps below would take a built-in network.
@@ -59,12 +59,12 @@ impl Cold {
                 .action("your PoW key is your cold key: register a new board with it"));
         }
 
-        let board = secret::read(&layers.key())?;
+        let board_key = secret::read(&layers.key())?;
         let present = own_cold_key(&members)?;
         let old = self.old.as_deref().map(ColdKeyFile::read).transpose()?.map(|file| file.key);
 
         let key = match self.existing_key(&network, &members, old.as_ref())? {
-            // An earlier run has finished, so there is nothing to order.
+            // An earlier run has finished, so there is nothing to submit.
             Some(kept) if present.is_some_and(|present| present.public_key == kept.public()) => {
                 kept
             }
@@ -81,9 +81,9 @@ impl Cold {
                 // The board's key can name only the first cold key. Each later one needs the
                 // signature of the cold key before it.
                 let order = match &old {
-                    None => KeyReplacement::sign(Role::Board, 1, [&new, &board], &id),
-                    Some((old, last)) => {
-                        KeyReplacement::sign(Role::Cold, last + 1, [old, &new], &id)
+                    None => KeyReplacement::sign(Role::Board, 1, [&new, &board_key], &id),
+                    Some((old, last_number)) => {
+                        KeyReplacement::sign(Role::Cold, last_number + 1, [old, &new], &id)
                     }
                 };
 
@@ -189,7 +189,8 @@ fn submit_order_and_wait(
         }
 
         let is_late = clock.now().mono.0 > SEAL_WAIT_ROUNDS_MAX * round_ms;
-        if let Some(why) = api.why_no_seal().or(is_late.then(|| "no seal has brought it".into())) {
+        let overdue = is_late.then(|| "no seal has brought it".into());
+        if let Some(why) = api.why_no_seal().or(overdue) {
             let message = format!("it is not sealed: {why}");
             return Err(CommandError::new(Exit::Later, "not_sealed", message).action(RETRY_ADVICE));
         }

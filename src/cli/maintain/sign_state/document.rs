@@ -45,8 +45,8 @@ impl Document {
     pub fn new(network: &Network, public_key: PublicKey, state: &SignState) -> Document {
         let (protection, reason) = match state.protection {
             ProtectionState::Unproven(reason) => ("unproven", Some(reason)),
-            of @ (ProtectionState::Proven | ProtectionState::New | ProtectionState::Waiting) => {
-                (word(of), None)
+            ProtectionState::Proven | ProtectionState::New | ProtectionState::Waiting => {
+                (word(state.protection), None)
             }
         };
         Document {
@@ -108,11 +108,10 @@ impl Document {
             .ok_or("its gaps are not between the slots that it has signed")?;
 
         // A node that was still listening may not have known all that its key has signed.
-        let is_complete = ![ProtectionState::New, ProtectionState::Waiting]
-            .map(word)
-            .contains(&&*self.protection);
+        let was_listening = self.protection == word(ProtectionState::New)
+            || self.protection == word(ProtectionState::Waiting);
         let protection =
-            if is_complete { ProtectionState::Proven } else { ProtectionState::Waiting };
+            if was_listening { ProtectionState::Waiting } else { ProtectionState::Proven };
         Ok(SignState {
             block: self.block,
             gaps,
