@@ -1,4 +1,4 @@
-//! The names by which a command shows members, and takes them back as arguments.
+//! Lets commands show members by name, and accept a name in place of a member's address.
 //!
 //! May import: `command_line`.
 
@@ -24,7 +24,7 @@ pub(crate) fn read(line: &CommandLine<'_>, is_terminal: bool) -> MemberNames {
     let command = line.command_words().first().copied().unwrap_or_default();
     let is_wanted = TAKE_MEMBERS.contains(&command)
         || line.has("--sender")
-        || is_terminal && SHOW_MEMBERS.contains(&command);
+        || (is_terminal && SHOW_MEMBERS.contains(&command));
     if !is_wanted || line.has("--api") {
         return MemberNames::default();
     }
@@ -41,7 +41,7 @@ fn read_from_config(line: &CommandLine<'_>) -> Option<MemberNames> {
     Some(names)
 }
 
-/// Replaces those names by addresses, since the node may not know them.
+/// Replaces the members' names in `words` by their addresses, since the node may not know them.
 pub(crate) fn replace_by_addresses<'a>(
     words: &[&'a str],
     line: &CommandLine<'_>,

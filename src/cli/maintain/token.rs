@@ -96,11 +96,11 @@ impl Token {
         match &self.action {
             Action::New(new) => new.run(&store, global, out)?,
             Action::Accept(Accept { name, hash, write_data, .. }) => {
-                let may = rights(&store.accept(name, hash, *write_data)?);
+                let rights = rights(&store.accept(name, hash, *write_data)?);
                 if global.json {
                     out.json("tokens", &store.list()?)?;
                 } else {
-                    out.line(format_args!("The token {name} may {may} at this node."))?;
+                    out.line(format_args!("The token {name} may {rights} at this node."))?;
                 }
             }
             Action::List(_) if global.json => out.json("tokens", &store.list()?)?,
@@ -149,9 +149,9 @@ impl New {
             ));
         }
 
-        let may = rights(&made.known);
+        let rights = rights(&made.known);
         print_stderr(format_args!(
-            "the token {name} may {may}. Keep it secret; it is shown only now:"
+            "the token {name} may {rights}. Keep it secret; it is shown only now:"
         ));
         out.line(made.token)
     }
@@ -250,10 +250,12 @@ fn has_etcd_port(global: &GlobalOptions) -> bool {
 }
 
 fn rights(token: &api_types::Token) -> &'static str {
-    match (token.write, token.write_data) {
-        (true, _) => "read and write, vote and invite",
-        (false, true) => "read and write data",
-        (false, false) => "read",
+    if token.write {
+        "read and write, vote and invite"
+    } else if token.write_data {
+        "read and write data"
+    } else {
+        "read"
     }
 }
 
@@ -264,10 +266,9 @@ fn print(list: &TokensDocument, out: &mut Output) -> Result<(), CommandError> {
     }
     let mut table = Table::new(&["name", "may", "made", "hash begins"]);
     for token in &list.tokens {
-        let may = rights(token);
         table.add_row(vec![
             token.name.clone(),
-            may.to_owned(),
+            rights(token).to_owned(),
             date::format_to_second(token.created),
             list.hashes.get(&token.name).map_or("-".to_owned(), |hash| format!("{hash:.12}")),
         ]);

@@ -1,9 +1,9 @@
 //! What `db export|import` and `archive push|restore` share: access to the node's database,
 //! progress, and error messages.
 //!
-//! A node that has just jumped cannot export or push until it has fetched all older records, and
-//! has seen one more seal. An import takes the private part of an export only on a node that has
-//! the same key and no database yet.
+//! A node that has just jumped to a recent seal cannot export or push until it has fetched all
+//! older records, and has seen one more seal. An import takes the private part of an export only on
+//! a node that has the exporting node's key and no database yet.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -148,7 +148,7 @@ impl Node {
 
         // A vote on the seal right after the copy's newest is normal. A later vote shows that the
         // copy lacks seals which this node once had.
-        let vote = SignStateFile::look(sign_dir).ok().and_then(|look| look.state.vote);
+        let vote = SignStateFile::look(sign_dir).ok().and_then(|summary| summary.state.vote);
         let voted_on = vote.map(|vote| vote.index).filter(|index| *index > loaded.sealed.index + 1);
 
         Ok(Filled {
@@ -223,13 +223,13 @@ pub(crate) fn describe_missing_snapshots(topics: &[String]) -> String {
 
 /// Returns a callback that shows progress as a percentage of the blocks.
 pub(crate) fn progress_printer(verb: &'static str) -> impl FnMut(Height, Height) {
-    let mut line = Progress::new();
-    let mut shown = None;
+    let mut progress = Progress::new();
+    let mut shown_percent = None;
     move |at: Height, end: Height| {
         let percent = at.0.min(end.0).saturating_mul(100) / end.0.max(1);
-        if shown != Some(percent) {
-            shown = Some(percent);
-            line.show(format_args!("{verb} {percent} % of {end} blocks"));
+        if shown_percent != Some(percent) {
+            shown_percent = Some(percent);
+            progress.show(format_args!("{verb} {percent} % of {end} blocks"));
         }
     }
 }

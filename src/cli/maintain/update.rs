@@ -308,13 +308,11 @@ fn status_text(report: &status::UpdaterReport) -> String {
     }
 
     if report.policy.is_some() {
-        lines.push((
-            "fetched",
-            match report.fetched_ms {
-                Some(ms) => format!("{} ago", words(ms)),
-                None => "not yet; the timer looks every quarter of an hour".to_owned(),
-            },
-        ));
+        let fetched = match report.fetched_ms {
+            Some(ms) => format!("{} ago", words(ms)),
+            None => "not yet; the timer looks every quarter of an hour".to_owned(),
+        };
+        lines.push(("fetched", fetched));
     }
     if let Some(source) = report.moved_to.as_ref() {
         lines.push(("moved", format!("the publishers are now at {source}")));

@@ -102,7 +102,7 @@ impl Read {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let api = global.client()?;
         for (option, text) in [("--topic", &self.topic), ("--prefix", &self.prefix)] {
-            if !text.as_deref().is_none_or(is_topic_of_rules_2) {
+            if text.as_deref().is_some_and(|topic| !is_topic_of_rules_2(topic)) {
                 return Err(CommandError::usage(format!(
                     "{option}: at most 32 letters, digits, and the characters . - _ / :"
                 )));
@@ -118,9 +118,14 @@ impl Read {
         };
 
         // Without --from only the newest records are printed, so say if that leaves any out.
-        let has_older = self.from.is_none()
-            && (cursor.records_to_skip > 0
-                || !self.newest_record_heights(global, &api, cursor.next, 1)?.0.is_empty());
+        let has_older = if self.from.is_some() {
+            false
+        } else if cursor.records_to_skip > 0 {
+            true
+        } else {
+            let (older_heights, _) = self.newest_record_heights(global, &api, cursor.next, 1)?;
+            !older_heights.is_empty()
+        };
         if has_older && !global.json {
             print_stderr("there are older records: --from 1 shows them all");
         }
@@ -186,8 +191,8 @@ impl Read {
         })
     }
 
-    /// The heights of the records below a height, the newest first: at least `count`, if there are
-    /// so many. And the highest block read.
+    /// Returns the heights of the records below `before`, newest first, and the height of the
+    /// highest block that was searched. The search ends once it has found at least `count` records.
     fn newest_record_heights(
         &self,
         global: &GlobalOptions,
@@ -228,10 +233,13 @@ impl Read {
     fn api_path(&self, direction: &str, height: Height) -> String {
         let mut query = form_urlencoded::Serializer::new(String::new());
         let filter = [("topic", &self.topic), ("prefix", &self.prefix), ("sender", &self.sender)];
-        query.extend_pairs(
-            filter.into_iter().filter_map(|(name, value)| Some((name, value.as_ref()?))),
-        );
-        format!("/v1/records?{}", query.append_pair(direction, &height.to_string()).finish())
+        for (name, value) in filter {
+            if let Some(value) = value {
+                query.append_pair(name, value);
+            }
+        }
+        query.append_pair(direction, &height.to_string());
+        format!("/v1/records?{}", query.finish())
     }
 
     fn fetch(&self, api: &ApiClient, path: &str) -> Result<RecordsDocument, CommandError> {

@@ -100,8 +100,8 @@ impl Stamp {
     fn create_proof(&self, api: &ApiClient, file: &Path) -> Result<(Proof, PathBuf), CommandError> {
         let path = self.out.clone().unwrap_or_else(|| default_proof_path(file));
 
-        // Hashing can take long, so a path that cannot be written is reported first, unless the input
-        // is missing. An existing proof is reported later, when we know whether it matches.
+        // Hashing can take long, so a path that cannot be written is reported first, unless the
+        // input is missing. An existing proof is reported later, when we know whether it matches.
         let creatable = file::check_creatable(&path, "proof");
         if file.exists() && creatable.as_ref().is_err_and(|failure| !failure.has_code("exists")) {
             creatable.clone()?;
@@ -112,18 +112,18 @@ impl Stamp {
             if failure.has_code("exists") { proof_exists_failure(&path, &new) } else { failure }
         })?;
 
-        let order = RecordSubmission { api, new: &new, key: &new.content };
-        let record = order.submit()?;
+        let submission = RecordSubmission { api, new: &new, key: &new.content };
+        let record = submission.submit()?;
         if !record.sealed && api.why_no_seal().is_none() {
             print_stderr("the hash is on its way; waiting for the members to seal it");
         }
-        let record = order.wait_for_seal(record).map_err(advise_to_repeat)?;
+        let record = submission.wait_for_seal(record).map_err(advise_to_repeat)?;
 
         let (Some(height), Some(id)) = (record.height, record.id) else {
             return Err(CommandError::new(Exit::Later, "not_ready", "the record has no block"));
         };
-        // With quick seals we ask for the first seal that covers the block, since only that one has a
-        // time near the record's.
+        // With quick seals we ask for the first seal that covers the block, since only that seal
+        // has a time near the record's.
         let has_quick_seals = api.status().is_ok_and(|status| status.beats.is_some());
         let proof = fetch(api, height, &id, has_quick_seals).map_err(advise_to_repeat)?;
         file::create(&path, &self.text_of(&proof), 0o644, "proof")?;
@@ -131,19 +131,21 @@ impl Stamp {
     }
 
     fn renew(&self, api: &ApiClient, old: &Path) -> Result<(Proof, PathBuf), CommandError> {
-        let (before, _) = find_proof_in_file(old)?;
+        let (old_proof, _) = find_proof_in_file(old)?;
         let path = self.out.clone().unwrap_or_else(|| old.to_owned());
         let is_there = file::exists(&path)?;
         // Only this proof may be replaced, and no text that stands around it.
         if is_there
             && !find_proof_in_file(&path)
-                .is_ok_and(|(held, is_alone)| is_alone && held.message == before.message)
+                .is_ok_and(|(held, is_alone)| is_alone && held.message == old_proof.message)
         {
             let message = format!("{} holds something else than this proof", path.display());
             return Err(CommandError::new(Exit::Failed, "exists", message)
                 .action("it is never overwritten: name a new file with --out"));
         }
-        let proof = fetch(api, before.header.header.height, &before.message.id(), false)?;
+        let wants_first_seal = false;
+        let proof =
+            fetch(api, old_proof.header.header.height, &old_proof.message.id(), wants_first_seal)?;
         if is_there {
             file::replace_keeping_mode(&path, &self.text_of(&proof))?;
         } else {
@@ -181,9 +183,9 @@ fn fetch(
     api: &ApiClient,
     height: Height,
     id: &TxId,
-    is_first: bool,
+    wants_first_seal: bool,
 ) -> Result<Proof, CommandError> {
-    let first = if is_first { "&first=1" } else { "" };
+    let first = if wants_first_seal { "&first=1" } else { "" };
     let answer: ProofDocument =
         api.fetch_json(&format!("/v1/proofs/{id}?height={height}{first}"))?;
     Proof::parse(&answer.proof).map_err(|error| invalid_proof_failure("the node's answer", &error))

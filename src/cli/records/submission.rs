@@ -181,10 +181,10 @@ fn is_temporary(failure: &CommandError) -> bool {
         || failure.has_code("fetching_records")
 }
 
-/// Fails if `written` is not what was to be written. That is so when somebody asks for a number that
-/// is taken.
+/// Fails if `written` differs from the record that was to be written. That happens when somebody
+/// asks for a number that is taken.
 fn check_written(written: &RecordDocument, wanted: &NewRecord) -> Result<(), CommandError> {
-    if (&written.topic, &written.content) == (&wanted.topic, &wanted.content) {
+    if written.topic == wanted.topic && written.content == wanted.content {
         return Ok(());
     }
     let message = format!("record {} of this node has another text", written.number);
