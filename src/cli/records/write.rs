@@ -51,12 +51,13 @@ impl Write {
         let new = NewRecord { topic: self.topic, content, number: self.number };
 
         // By this random key the node recognises a retry, and so writes the record only once.
-        let order =
-            RecordSubmission { api: &api, new: &new, key: &hex::encode(&secret::random::<16>()?) };
+        let key = hex::encode(&secret::random::<16>()?);
+        let submission = RecordSubmission { api: &api, new: &new, key: &key };
         let record = if self.wait {
-            order.wait_for_seal(order.submit_when_ready()?)?
+            let accepted = submission.submit_when_ready()?;
+            submission.wait_for_seal(accepted)?
         } else {
-            order.submit()?
+            submission.submit()?
         };
 
         let number = record.number;

@@ -108,10 +108,12 @@ impl Devnet {
     }
 
     fn network_options(&self) -> Result<NetworkOptions, CommandError> {
-        let kind = match (self.coin, self.ledger) {
-            (true, _) => Kind::Coin,
-            (false, true) => Kind::Ledger,
-            (false, false) => Kind::Members,
+        let kind = if self.coin {
+            Kind::Coin
+        } else if self.ledger {
+            Kind::Ledger
+        } else {
+            Kind::Members
         };
 
         if self.etcd && !SIDE_PRODUCTS.are_built_in() {
@@ -187,10 +189,11 @@ impl Devnet {
         self.check_options_fit(files.kind)?;
 
         let clock = files.network.clock;
-        let nodes = self.nodes.is_none_or(|nodes| nodes == files.nodes.len() as u64);
-        let slot = self.slot.is_none_or(|slot| slot.as_millis() == u128::from(clock.slot_ms));
-        let slots = self.slots.is_none_or(|slots| slots == u64::from(clock.slots));
-        if nodes && slot && slots {
+        let nodes_match = self.nodes.is_none_or(|nodes| nodes == files.nodes.len() as u64);
+        let slot_length_matches =
+            self.slot.is_none_or(|slot| slot.as_millis() == u128::from(clock.slot_ms));
+        let slots_match = self.slots.is_none_or(|slots| slots == u64::from(clock.slots));
+        if nodes_match && slot_length_matches && slots_match {
             return Ok(());
         }
         let message = "the devnet that is kept has other nodes, slots or lengths";

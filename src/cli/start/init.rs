@@ -71,7 +71,8 @@ impl Init {
     }
 }
 
-/// The key shows that the node is a reader, and a moved reader easily loses its `ledger`.
+/// Warns if the node has a reader's key but no ledger. The setting `ledger` is easily forgotten
+/// when a reader moves to another machine.
 fn warn_of_reader_without_ledger(node: &NewNode, network: &Network) {
     if node.options.ledger.is_none()
         && network.readers().iter().any(|reader| reader.key == node.public_key)
@@ -96,20 +97,20 @@ fn print(node: &NewNode, network: &Network, out: &mut Output) -> Result<(), Comm
     out.line(format_args!("address        {}", network.address_of(&node.public_key)))?;
     out.line("")?;
 
-    let next = if node.config == Path::new(config::FILE) {
+    let start_command = if node.config == Path::new(config::FILE) {
         "sudo systemctl start hypernode".to_owned()
     } else {
         systemd::start_command_text(&node.config)
     };
     if node.is_founder(network) {
         out.line(format_args!("This key is a founder of {}.", network.name))?;
-        out.line(format_args!("Next: {next}"))?;
+        out.line(format_args!("Next: {start_command}"))?;
     } else {
         out.line(format_args!(
             "This key is no founder of {}: the node follows the network until it is registered.",
             network.name
         ))?;
-        out.line(format_args!("Next: {next}"))?;
+        out.line(format_args!("Next: {start_command}"))?;
         if network.source == Source::Members {
             let key = node.public_key;
             let unless =

@@ -58,13 +58,15 @@ impl Invite {
             return Err(CommandError::usage("--revoke takes no --address")
                 .action("to revoke one invitation, give its line"));
         }
-        match (self.revoke, self.invitation.is_empty()) {
-            (true, _) => self.revoke(global, &api, out),
-            (false, true) => self.create_invitation(global, &api, out),
-            (false, false) => Err(CommandError::usage(
-                "an invitation is made without a name: your friend chooses one",
-            )),
+        if self.revoke {
+            return self.revoke(global, &api, out);
         }
+        if !self.invitation.is_empty() {
+            return Err(CommandError::usage(
+                "an invitation is made without a name: your friend chooses one",
+            ));
+        }
+        self.create_invitation(global, &api, out)
     }
 
     fn revoke(&self, global: &GlobalOptions, api: &ApiClient, out: &mut Output) -> CommandResult {
@@ -72,12 +74,8 @@ impl Invite {
         if let Some(invitation) = self.invitation_to_revoke()? {
             let key = invitation.one_time_key().public();
             let voucher = invitation.voucher;
-            if !voucher.is_signed(
-                &api.status()?.public_key,
-                &key,
-                &invitation.network_id,
-                &Verifier::default(),
-            ) {
+            let own_key = api.status()?.public_key;
+            if !voucher.is_signed(&own_key, &key, &invitation.network_id, &Verifier::default()) {
                 return Err(CommandError::new(Exit::Failed, "not_ours", "another node has made this invitation")
                     .action("only that one can revoke it; here, `hypernode members decline NAME` hides the request"));
             }
@@ -164,12 +162,10 @@ impl Invite {
         let hosts: Vec<String> = report.endpoints.iter().map(HostPort::to_string).collect();
         print_stderr(format_args!("your friend must be able to connect to {}", hosts.join(" or ")));
         let StatusDocument { verdict, .. } = api.fetch_json("/v1/status")?;
-        for reason in verdict
-            .reasons
-            .iter()
-            .filter(|reason| ["wrong_name", "port_closed"].contains(&&*reason.code))
-        {
-            print_stderr(&reason.text);
+        for reason in &verdict.reasons {
+            if matches!(&*reason.code, "wrong_name" | "port_closed") {
+                print_stderr(&reason.text);
+            }
         }
         if report.is_private {
             let port = report.endpoints[0].port();

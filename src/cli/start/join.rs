@@ -164,7 +164,8 @@ impl Join {
         }
     }
 
-    /// This is no error, since a card repeats its command until it has joined.
+    /// Warns if `--listen` or `--http` differs from the setting of a node that exists already. That
+    /// is no error, since a board's first boot repeats its command until it has joined.
     fn warn_of_unchanged_ports(&self, node: &NewNode) {
         if !node.config_existed {
             return;
@@ -304,21 +305,21 @@ impl Join {
         out.line(format_args!("\nThis node has the address {address}."))?;
 
         let config = hints::config_option(&node);
-        out.line(match (node.config_existed, updated) {
-            (true, true) => "Its network file is updated.".to_owned(),
-            (true, false) => "It is on this network already, so nothing has changed.".to_owned(),
-            (false, _) if network.register_command().is_some() || Coin::of(network).is_some() => {
-                format!(
-                    "Once it runs, its page and `hypernode status{config}` show how to register it."
-                )
-            }
-            (false, _) => {
-                format!(
-                    "Once it runs, register it on its page, or with: hypernode registry \
+        let advice = if node.config_existed && updated {
+            "Its network file is updated.".to_owned()
+        } else if node.config_existed {
+            "It is on this network already, so nothing has changed.".to_owned()
+        } else if network.register_command().is_some() || Coin::of(network).is_some() {
+            format!(
+                "Once it runs, its page and `hypernode status{config}` show how to register it."
+            )
+        } else {
+            format!(
+                "Once it runs, register it on its page, or with: hypernode registry \
                  register{config} --owner YOUR-POW-ADDRESS"
-                )
-            }
-        })?;
+            )
+        };
+        out.line(advice)?;
         Ok(node)
     }
 
@@ -391,7 +392,12 @@ fn print_summary(
     ))?;
     for group in &summary.trust {
         out.line(format_args!("\nIt trusts {}. {}", group.who, group.power))?;
-        group.keys.iter().try_for_each(|key| out.line(format_args!("  {key}")))?;
+        for key in &group.keys {
+            out.line(format_args!("  {key}"))?;
+        }
     }
-    summary.warnings.iter().try_for_each(|warning| out.line(format_args!("\n{warning}")))
+    for warning in &summary.warnings {
+        out.line(format_args!("\n{warning}"))?;
+    }
+    Ok(())
 }

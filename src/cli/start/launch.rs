@@ -1,5 +1,5 @@
-//! Starts a node that was just made: as the installed service if it is the one of this machine,
-//! otherwise here.
+//! Starts a node that was just made. The installed node starts as a service, and any other runs in
+//! this process.
 
 use std::path::Path;
 use std::process::Command;
@@ -12,7 +12,7 @@ use hypernode_services::new_node::systemd::is_service_config;
 
 use super::run::Run;
 
-/// Starts the node. Without a service it runs until somebody ends it, and only then this returns.
+/// Starts the node. Without a service, this function returns only when the node has ended.
 pub(crate) fn start(config: &Path, out: &mut Output) -> CommandResult {
     start_with(Run::default(), config, out)
 }

@@ -33,15 +33,17 @@ pub(super) fn save_choice(
 
 /// Returns `None` if nobody answers.
 fn ask(out: &mut Output) -> Result<Option<MailboxChoice>, CommandError> {
-    EXPLANATION.iter().try_for_each(|line| out.line(line))?;
+    for line in EXPLANATION {
+        out.line(line)?;
+    }
     loop {
         out.text("Use the mailbox? [Y/n] ")?;
         out.flush()?;
         let stdin = io::stdin();
         let mut answer = String::new();
-        let is_typed =
-            poll(&mut [PollFd::new(&stdin, PollFlags::IN)], Some(&ANSWER_TIMEOUT)) == Ok(1);
-        if !is_typed || stdin.read_line(&mut answer).unwrap_or(0) == 0 {
+        let ready = poll(&mut [PollFd::new(&stdin, PollFlags::IN)], Some(&ANSWER_TIMEOUT));
+        let bytes_read = if ready == Ok(1) { stdin.read_line(&mut answer).unwrap_or(0) } else { 0 };
+        if bytes_read == 0 {
             out.line("It stays off until you run `hypernode reconnect --mailbox on`.")?;
             return Ok(None);
         }

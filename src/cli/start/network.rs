@@ -288,7 +288,8 @@ impl Checkpoint {
         let mut named = BTreeSet::new();
         for setting in &self.parameter {
             let name = setting.split_once('=').map_or(setting.as_str(), |(name, _)| name);
-            if !named.insert(name) {
+            let is_new = named.insert(name);
+            if !is_new {
                 return Err(CommandError::usage(format!("--parameter names {name} twice")));
             }
             let is_setting = setting.split_once('=').is_some_and(|(name, value)| {

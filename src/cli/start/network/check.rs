@@ -64,7 +64,7 @@ impl Check {
 
         Ok(if !verdict.valid {
             Exit::Configuration
-        } else if !verdict.passes() || self.strict && !verdict.warnings.is_empty() {
+        } else if !verdict.passes() || (self.strict && !verdict.warnings.is_empty()) {
             Exit::Failed
         } else {
             Exit::Done
@@ -98,14 +98,14 @@ impl Check {
             notes = [launch_check::notes(network), ledger_notes].concat();
         }
 
-        let (obstacles, warnings): (Vec<_>, Vec<_>) = warnings
+        let (launch_errors, warnings): (Vec<_>, Vec<_>) = warnings
             .into_iter()
             .partition(|warning| is_before_launch && warning.code.is_some_and(stops_launch));
         Ok(Verdict {
             file,
             valid: errors.is_empty(),
             id: network.as_ref().map(|network| network.id().to_string()),
-            errors: errors.into_iter().chain(obstacles).collect(),
+            errors: errors.into_iter().chain(launch_errors).collect(),
             warnings,
             notes,
             network,
@@ -131,9 +131,15 @@ impl Verdict {
         let Verdict { file, errors, warnings, notes, network, .. } = self;
         let name = file.display();
         let style = out.style();
-        errors.iter().try_for_each(|error| error.print(file, style.bad("error"), out))?;
-        warnings.iter().try_for_each(|warning| warning.print(file, style.warn("warning"), out))?;
-        notes.iter().try_for_each(|note| out.line(format_args!("{name}: note: {note}")))?;
+        for error in errors {
+            error.print(file, style.bad("error"), out)?;
+        }
+        for warning in warnings {
+            warning.print(file, style.warn("warning"), out)?;
+        }
+        for note in notes {
+            out.line(format_args!("{name}: note: {note}"))?;
+        }
 
         let Some(network) = network else { return Ok(()) };
         let state = if errors.is_empty() { "valid" } else { "not ready for the launch" };

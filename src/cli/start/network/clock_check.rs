@@ -14,7 +14,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const SCRIPT_POLLS: u32 = 12;
 
 /// Returns the clock of the new network. If none was `given` and no time server has set ours, a
-/// person at a terminal is asked. A script gets a warning and its network.
+/// person at a terminal is asked. A script only gets a warning.
 pub(super) fn choose(
     given: Option<ClockSource>,
     may_ask: bool,
@@ -47,7 +47,8 @@ fn ask(out: &mut Output) -> Result<ClockSource, CommandError> {
         out.text("[wait] ")?;
         out.flush()?;
         let mut answer = String::new();
-        if !io::stdin().read_line(&mut answer).is_ok_and(|bytes| bytes > 0) {
+        let bytes_read = io::stdin().read_line(&mut answer).unwrap_or(0);
+        if bytes_read == 0 {
             return Err(CommandError::usage("give --clock synchronised or --clock local"));
         }
         match answer.trim().to_ascii_lowercase().as_str() {
