@@ -1,5 +1,6 @@
-//! What `network restart` and `network trust` share: a keeper's keys, the file that goes from one
-//! keeper to the next, and the rule that each one's own node checks it first.
+//! What `network restart` and `network trust` share. Both collect the signatures of the keepers,
+//! who hold the restart keys, in a file that goes from one keeper to the next. Each keeper's own
+//! node checks the file before the keeper signs.
 
 use std::path::{Path, PathBuf};
 
@@ -43,7 +44,8 @@ impl FileKind {
         serde_json::from_slice(text.as_bytes()).map(Some).map_err(|error| self.damaged(&error))
     }
 
-    /// Says that a mistyped name of a file begins anew. Call it before the node is asked for a draft.
+    /// Tells the user that the file does not exist yet, so that a mistyped name is noticed. Call it
+    /// before the node is asked for a draft.
     pub(super) fn note_new_file(&self, path: Option<&Path>) {
         if let Some(path) = path.map(escape_path) {
             print_stderr(format_args!(
@@ -136,7 +138,7 @@ impl<'a> Keys<'a> {
     }
 }
 
-/// Whether a file is there and holds a trust list. Whoever reads it in full says what is wrong with it.
+/// Whether a file exists and holds a trust list. Errors are left to the code that reads it in full.
 pub(super) fn holds_list(path: &Path) -> bool {
     let text = file::read(path, FILE_BYTES_MAX, "file").unwrap_or_default();
     serde_json::from_str::<serde_json::Value>(&text).is_ok_and(|json| json["next"].is_object())

@@ -55,8 +55,10 @@ pub(super) fn launch_time(network: &Network) -> Timestamp {
 
 /// The risk in the rules of a network without a ledger that has not begun yet.
 pub(super) fn check_new_members_rules(network: &Network) -> Option<Risk> {
+    if network.source != Source::Members {
+        return None;
+    }
     let (code, message, action) = match network.genesis_rules() {
-        _ if network.source != Source::Members => return None,
         None => (
             "older_form",
             "without a table [rules], anybody can read the records, and writes are slow",
@@ -108,7 +110,9 @@ pub(super) fn notes(network: &Network) -> Vec<String> {
 
     // A seal needs more than two thirds of the weight, so it needs any founder that has a third.
     let weights = network.founders.iter().map(|founder| u64::from(founder.weight));
-    if 3 * weights.clone().max().unwrap_or(0) >= weights.sum::<u64>() {
+    let heaviest = weights.clone().max().unwrap_or(0);
+    let total_weight: u64 = weights.sum();
+    if 3 * heaviest >= total_weight {
         notes.push(
             "until more members vote, the outage of one founder can stop the seals".to_owned(),
         );
@@ -337,9 +341,8 @@ fn check_restart_keys(network: &Network) -> Vec<Risk> {
     let mut risks = Vec::from_iter(too_few.map(|(code, why)| Risk::new(code, label, why, action)));
 
     for key in network.restart_keys() {
-        if network.founders.iter().any(|founder| founder.public_key == *key)
-            || network.is_reader(key)
-        {
+        let is_founder = network.founders.iter().any(|founder| founder.public_key == *key);
+        if is_founder || network.is_reader(key) {
             let message =
                 format!("{key} is a node's key, so it is lost or stolen with that server");
             let action = "make a separate key with `hypernode key new FILE`, and keep it offline";

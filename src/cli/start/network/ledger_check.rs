@@ -301,15 +301,15 @@ fn check_founder(
 fn check_strangers(network: &Network, ledger: &Ledger, explain_command: &str) -> Option<Risk> {
     let founders: BTreeSet<_> =
         network.founders.iter().map(|founder| network.address_of(&founder.public_key)).collect();
-    let all: u64 = ledger.registered.iter().map(|entry| u64::from(entry.weight)).sum();
+    let total_weight: u64 = ledger.registered.iter().map(|entry| u64::from(entry.weight)).sum();
     let strangers = ledger.registered.iter().filter(|entry| !founders.contains(&entry.address));
-    let others: u64 = strangers.map(|entry| u64::from(entry.weight)).sum();
-    if others == 0 || 3 * others < all {
+    let stranger_weight: u64 = strangers.map(|entry| u64::from(entry.weight)).sum();
+    if stranger_weight == 0 || 3 * stranger_weight < total_weight {
         return None;
     }
 
     let message = format!(
-        "others than the founders hold {others} of the registered weight of {all}, enough to stop the seals"
+        "others than the founders hold {stranger_weight} of the registered weight of {total_weight}, enough to stop the seals"
     );
     let action = format!(
         "see who they are in `{explain_command}`; if they belong to another network, choose another prefix or first height"

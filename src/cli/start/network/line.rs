@@ -21,7 +21,8 @@ pub(crate) struct Line {
 impl Line {
     pub(super) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         if self.file.is_none() {
-            // The general advice is `--network`, which this command lacks.
+            // Fail here if the node has no network file. The error of the next step would advise
+            // `--network`, which this command lacks.
             global.network_file()?;
         }
         let network = global.network_in_force(self.file.as_deref())?;

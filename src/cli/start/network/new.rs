@@ -178,13 +178,13 @@ impl New {
             Some(member) => member,
             None => host_name::from_hostname("--as")?,
         };
-        if !self.is_public() {
+        if self.is_public() {
+            self.refuse_private_options()?;
+        } else {
             self.refuse_public_options()?;
             if self.profile.is_none() && !global.json {
                 self.profile = ask_profile(out)?;
             }
-        } else {
-            self.refuse_private_options()?;
         }
         self.ledger = self.ledger.as_deref().map(absolute).transpose()?;
 
@@ -217,7 +217,8 @@ impl New {
         let network = self.build_network(member, node.public_key, listen)?;
         // A public network that we do not start is only a draft, since `network check` may advise
         // edits that change its id.
-        let outcome = node.found(&network, member, self.is_public() && self.no_start)?;
+        let is_draft = self.is_public() && self.no_start;
+        let outcome = node.found(&network, member, is_draft)?;
 
         if global.json {
             let document = NewNetworkDocument {
@@ -246,25 +247,30 @@ impl New {
     /// The seconds of a slot, and the forging slots of a round.
     fn round_shape(&self) -> (u64, u64) {
         let main = Network::main().clock;
-        let (seconds, slots) = match self.profile {
+        let is_bitcoin = self.coin.as_ref().is_some_and(|coin| coin.to_string() == "bitcoin");
+        let (seconds, slots) = if is_bitcoin {
             // A registration counts only if a round outlasts the lag of the blocks' median time.
-            _ if self.coin.as_ref().is_some_and(|coin| coin.to_string() == "bitcoin") => {
-                (2 * main.slot_ms / 1000, main.slots.into())
-            }
-            _ if self.is_public() => (main.slot_ms / 1000, main.slots.into()),
-            Some(Profile::Programs) => (1, 5),
-            _ => (10, 5),
+            (2 * main.slot_ms / 1000, main.slots.into())
+        } else if self.is_public() {
+            (main.slot_ms / 1000, main.slots.into())
+        } else if self.profile == Some(Profile::Programs) {
+            (1, 5)
+        } else {
+            (10, 5)
         };
         (self.slot.map_or(seconds, |slot| slot.as_secs()), self.slots.unwrap_or(slots))
     }
 
     fn start_delay(&self) -> Duration {
-        let seconds = match self.profile {
-            _ if self.is_public() => public::START_DELAY_SECONDS,
-            Some(Profile::Programs) => 3,
-            // Only further founders need time to set up their nodes.
-            _ if self.members.is_empty() => 10,
-            _ => 120,
+        let seconds = if self.is_public() {
+            public::START_DELAY_SECONDS
+        } else if self.profile == Some(Profile::Programs) {
+            3
+        } else if self.members.is_empty() {
+            10
+        } else {
+            // Further founders need time to set up their nodes.
+            120
         };
         self.start.map_or(Duration::from_secs(seconds), |start| start.delay)
     }
@@ -330,8 +336,8 @@ impl New {
             Some(ClockSource::Local) => "local",
         };
         let delayed = SystemClock::start().now().wall.0 + ms(self.start_delay());
-        let origin =
-            self.start.and_then(|start| start.at).map_or(delayed, |at| at.0).div_ceil(1000);
+        let start_at = self.start.and_then(|start| start.at);
+        let origin = start_at.map_or(delayed, |at| at.0).div_ceil(1000);
         let (slot_seconds, slots) = self.round_shape();
         let source = if self.is_public() { "ledger" } else { "members" };
         let tables = if self.is_public() { self.public_tables() } else { String::new() };
@@ -386,7 +392,8 @@ fn ask_profile(out: &mut Output) -> Result<Option<Profile>, CommandError> {
         out.text("[friends] ")?;
         out.flush()?;
         let mut answer = String::new();
-        if !io::stdin().read_line(&mut answer).is_ok_and(|bytes| bytes > 0) {
+        let bytes_read = io::stdin().read_line(&mut answer).unwrap_or(0);
+        if bytes_read == 0 {
             return Err(CommandError::usage("give --for friends or --for programs"));
         }
         match parse_profile(&answer) {

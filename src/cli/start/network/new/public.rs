@@ -27,7 +27,7 @@ pub(super) const START_DELAY_SECONDS: u64 = 24 * 3600;
 const DEFAULT_STEP: u64 = 10;
 /// The most founders that become readers by default. Each board asks all readers in every round.
 const DEFAULT_READERS_MAX: usize = 5;
-/// A seal needs more than two thirds of the weight, so only four can do without one.
+/// A seal needs more than two thirds of the weight, so with fewer founders one outage stops seals.
 const RECOMMENDED_FOUNDERS: usize = 4;
 
 /// What a founder has to register on the ledger.
@@ -42,7 +42,7 @@ impl New {
         self.collateral.is_some() || self.ledger.is_some()
     }
 
-    /// What each founder has to register. The first one's IP is in it only if it was typed.
+    /// What each founder has to register. This machine's IP is in it only if `--public` is given.
     pub(super) fn registrations(&self, network: &Network) -> Vec<FounderRegistration> {
         let mut registrations = Vec::new();
         for (number, founder) in network.founders.iter().enumerate() {
@@ -86,20 +86,23 @@ impl New {
 
     /// Fails if a coin's network would have no restart keys, unless that is asked for.
     pub(super) fn require_restart_keys(&self) -> Result<(), CommandError> {
-        match (self.restart_keys.is_empty(), self.no_restart_keys) {
-            (false, true) => {
-                Err(CommandError::usage("--restart-key and --no-restart-keys exclude each other"))
-            }
-            (true, false) if self.is_public() => Err(CommandError::usage(
+        let has_keys = !self.restart_keys.is_empty();
+        if has_keys && self.no_restart_keys {
+            return Err(CommandError::usage(
+                "--restart-key and --no-restart-keys exclude each other",
+            ));
+        }
+        if !has_keys && !self.no_restart_keys && self.is_public() {
+            return Err(CommandError::usage(
                 "a coin's network needs restart keys, or its seals and payouts stop when a third of \
                  the voters vanish",
             )
             .action(
                 "let three people run `hypernode key new restart.pem`, and give each public key \
                  with --restart-key. For a trial, add --no-restart-keys",
-            )),
-            _ => Ok(()),
+));
         }
+        Ok(())
     }
 
     /// With `--coin-user`, fills in the ledger and the first height. The node is not started, since
@@ -211,7 +214,8 @@ impl New {
                  until holders vote too.",
             )?;
         }
-        for warning in review::find_errors_and_warnings(&network.to_toml()).1 {
+        let (_, warnings) = review::find_errors_and_warnings(&network.to_toml());
+        for warning in warnings {
             warning.print(file, "warning", out)?;
         }
 
