@@ -37,8 +37,8 @@ use super::trust::{Purpose, Trust};
 
 const FILE: FileKind =
     FileKind { name: "restart", schema: "hypernode.restart/1", code: "bad_restart" };
-/// So many members that gain a vote are printed, and so many that lose one. Thousands would push
-/// the restart's id off the screen.
+/// The most members that are printed as gaining a vote, and the most as losing one. Thousands would
+/// push the restart's id off the screen.
 const VOTE_CHANGES_SHOWN: usize = 20;
 
 /// Bring the seals of a public network back, on the chain of this node. More than half of the restart
@@ -103,8 +103,8 @@ impl Restart {
     pub(crate) fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         keeper::check_unchecked(self.unchecked, self.file.as_deref())?;
         let keys = Keys::read(&self.key)?;
-        // Divided nodes need a trust list instead of a restart. The file may hold one already, or the
-        // node asks for one by `needs_list`.
+        // Divided nodes need a trust list instead of a restart. The file may hold such a list
+        // already, or the node asks for one with the error `needs_list`.
         if self.file.as_deref().is_some_and(keeper::holds_list) {
             return self.reunite(global, out);
         }
@@ -118,14 +118,15 @@ impl Restart {
                     // keeper can try a key in advance.
                     let trust: TrustDocument = global.client()?.fetch_json("/v1/trust")?;
                     let network = FILE.parse_network(&trust.network)?;
-                    return keys.among(network.restart_keys(), &network).and(Err(failure));
+                    let _ = keys.among(network.restart_keys(), &network)?;
+                    return Err(failure);
                 }
                 drafted => drafted?,
             },
         };
 
-        // What the restart does to votes and seals stays out of the file, since each keeper must learn
-        // it from a node.
+        // What the restart does to votes and seals stays out of the file, since each keeper must
+        // learn it from a node.
         let votes = document.votes.take();
         let undone_seals = document.undone_seals.take();
 
@@ -192,7 +193,7 @@ impl Restart {
         list.run_for(Purpose::Reunite { may_undo_seals: force }, global, out)
     }
 
-    fn order(&self, restart: Option<&restart::Restart>) -> RestartRequest {
+    fn request(&self, restart: Option<&restart::Restart>) -> RestartRequest {
         RestartRequest {
             restart: restart.cloned(),
             force: self.force,
@@ -211,20 +212,21 @@ impl Restart {
             return Err(FILE.changed());
         }
 
-        let order = self.order(Some(&given.restart));
-        let answer = keeper::ask_own_node::<RestartDocument>(global, "/v1/restart/check", &order)?;
+        let request = self.request(Some(&given.restart));
+        let answer =
+            keeper::ask_own_node::<RestartDocument>(global, "/v1/restart/check", &request)?;
         let Some(checked) = answer else {
             if !self.without.is_empty() {
                 return Err(CommandError::usage("--without needs a node, and none runs here")
                     .action("leave it out: the voters in the file stay as they are"));
             }
-            FILE.go_on_unchecked(
-                self.unchecked || self.key.is_empty() || network.list_number() == 0,
-            )?;
+            let may_go_on = self.unchecked || self.key.is_empty() || network.list_number() == 0;
+            FILE.go_on_unchecked(may_go_on)?;
             return Ok(RestartDocument { votes: None, undone_seals: None, ..given });
         };
 
-        if !given.restart.is_intact(&FILE.own_network(&checked.network, &network)?) {
+        let own_network = FILE.own_network(&checked.network, &network)?;
+        if !given.restart.is_intact(&own_network) {
             let message = "this restart was signed under another trust list than the node's";
             return Err(CommandError::new(Exit::Failed, "outdated", message)
                 .action("delete all copies of its file, and begin again"));
@@ -237,8 +239,8 @@ impl Restart {
     fn draft(&self, global: &GlobalOptions) -> Result<RestartDocument, CommandError> {
         FILE.note_new_file(self.file.as_deref());
         let node = global.client()?;
-        let order = self.order(None);
-        let document: RestartDocument = api::parse(&node.post("/v1/restart", &order)?)?;
+        let request = self.request(None);
+        let document: RestartDocument = api::parse(&node.post("/v1/restart", &request)?)?;
 
         let clock = FILE.parse_network(&document.network)?.clock;
         let forging_ms = u64::from(clock.slots) * clock.slot_ms;
@@ -256,7 +258,7 @@ impl Restart {
             words(left_ms)
         ));
         sleep(Duration::from_millis(left_ms));
-        api::parse(&node.post("/v1/restart", &order)?)
+        api::parse(&node.post("/v1/restart", &request)?)
     }
 
     /// Gives the restart to the node, and writes the new network file. Returns its path, or `None`
@@ -275,8 +277,8 @@ impl Restart {
             self.check_network_file(&document.restart)?;
         }
 
-        let order = self.order(Some(&document.restart));
-        let answer = global.client().and_then(|node| node.post("/v1/restart", &order));
+        let request = self.request(Some(&document.restart));
+        let answer = global.client().and_then(|node| node.post("/v1/restart", &request));
         let is_signing_file = self.file.is_some() && !self.key.is_empty();
         let answer = match answer {
             Err(failure) if is_signing_file && failure.is_not_running() => return Ok(None),

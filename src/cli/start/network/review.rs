@@ -54,7 +54,10 @@ impl Finding {
     ) -> Result<(), CommandError> {
         let line = self.line.map(|line| format!(":{line}")).unwrap_or_default();
         out.line(format_args!("{}{line}: {kind}: {self}", file.display()))?;
-        self.action.iter().try_for_each(|action| out.line(format_args!("    what to do: {action}")))
+        if let Some(action) = &self.action {
+            out.line(format_args!("    what to do: {action}"))?;
+        }
+        Ok(())
     }
 }
 
@@ -103,7 +106,8 @@ fn find_placeholder_keys(network: &Network, text: &str) -> Vec<Finding> {
 
     let mut findings = Vec::new();
     for (name, key) in founders.chain(readers).chain(keepers) {
-        if key.0.iter().any(|byte| *byte != key.0[0]) {
+        let repeats_one_byte = key.0.iter().all(|byte| *byte == key.0[0]);
+        if !repeats_one_byte {
             continue;
         }
         let digits = key.to_string();
@@ -124,7 +128,7 @@ fn find_placeholder_keys(network: &Network, text: &str) -> Vec<Finding> {
 }
 
 /// Warns of comments with a key that the network does not use. Readers and restart keys may be
-/// comments, so one with a mistyped label is no error.
+/// written as comments, so the parser takes one with a mistyped label for an ordinary comment.
 fn ignored_keys(network: &Network, text: &str) -> Vec<Finding> {
     if network.source != Source::Ledger {
         return Vec::new();

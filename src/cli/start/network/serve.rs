@@ -112,10 +112,12 @@ impl Serve {
             None
         };
         let exit = if server.is_some() { Exit::Done } else { Exit::Failed };
-        match &server {
-            _ if global.json => out.json("network.serve", &ServeDocument { server, check })?,
-            Some(outcome) => self.print(outcome, &network, out)?,
-            None => print_stderr("the node is not started; correct the errors, and run this again"),
+        if global.json {
+            out.json("network.serve", &ServeDocument { server, check })?;
+        } else if let Some(outcome) = &server {
+            self.print(outcome, &network, out)?;
+        } else {
+            print_stderr("the node is not started; correct the errors, and run this again");
         }
         Ok(exit)
     }
@@ -225,7 +227,8 @@ pub(super) fn coin_node(
     Ok(Some(CoinNode { user: user.to_owned(), rpc, cookie }))
 }
 
-/// The command that sets up a server, for a shell. The join line is last, so that it hides nothing.
+/// The command that sets up a server, for a shell. The long join line comes last, so that the
+/// options are easy to see.
 pub(super) fn command_text(ledger: &LedgerSource, join_line: &str) -> String {
     let mut words = vec!["sudo hypernode network serve".to_owned()];
     match ledger {
@@ -240,7 +243,7 @@ pub(super) fn command_text(ledger: &LedgerSource, join_line: &str) -> String {
     words.join(" ")
 }
 
-/// A backup may have any mode, unlike a node's key file.
+/// Reads the backup of a key. Unlike a node's key file, it may have any permissions.
 fn read_key(path: &Path) -> Result<SecretKey, CommandError> {
     if path == Path::new("-") {
         return secret::parse(&file::read_stdin(KEY_FILE_BYTES_MAX)?, "standard input");

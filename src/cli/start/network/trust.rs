@@ -161,8 +161,8 @@ impl Trust {
         }
 
         let mut report = TrustReport::new(&document, &network, &signers)?;
-        // The members that show another last seal stay out of the file, since each keeper must learn
-        // of them from a node.
+        // The members that show another last seal stay out of the file, since each keeper must
+        // learn of them from a node.
         report.elsewhere = std::mem::take(&mut document.elsewhere);
         report.warnings.extend(self.list_risks(purpose, &document));
         if is_checked_by_node {
@@ -290,8 +290,8 @@ impl Trust {
         list: &TrustList,
         network: &Network,
     ) -> Result<(), CommandError> {
-        if !list.readers.is_empty() || network.readers().is_empty() || self.no_readers || self.force
-        {
+        let removes_last_reader = list.readers.is_empty() && !network.readers().is_empty();
+        if !removes_last_reader || self.no_readers || self.force {
             return Ok(());
         }
         let message = "this list removes the last reader, so boards could let nobody join or leave";
@@ -348,8 +348,8 @@ impl Trust {
         Ok(given)
     }
 
-    /// Has the keeper's node check a list. Returns it beside what that node trusts, and whether
-    /// there is such a node.
+    /// Has the keeper's node check a list. Returns the list with that node's view of the network,
+    /// and whether a node has answered. Without a node, the document comes back unchanged.
     fn check(
         &self,
         purpose: Purpose,
@@ -394,8 +394,8 @@ impl Trust {
         if !is_written {
             file::check_creatable(&path, "network file")?;
         }
-        let answer: TrustDocument =
-            api::parse(&global.client()?.post(&self.route(purpose, "/v1/trust"), signed)?)?;
+        let text = global.client()?.post(&self.route(purpose, "/v1/trust"), signed)?;
+        let answer: TrustDocument = api::parse(&text)?;
         if !is_written {
             keeper::write_network_file(&path, &answer.network)?;
         }

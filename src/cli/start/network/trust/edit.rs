@@ -15,7 +15,9 @@ impl Trust {
     }
 
     pub(super) fn edit(&self, list: &mut TrustList, network: &Network) -> Result<(), CommandError> {
-        self.remove.iter().try_for_each(|text| remove(list, text.trim(), network))?;
+        for text in &self.remove {
+            remove(list, text.trim(), network)?;
+        }
 
         for reader in &self.add_reader {
             list.readers.retain(|known| known.key != reader.key);
@@ -41,7 +43,8 @@ impl Trust {
     }
 }
 
-/// Removes all that has this public key, host or name. A typo must not leave a stolen key in.
+/// Removes every entry with this public key, host or name. Fails if there is none, since a typo
+/// must not leave a stolen key on the list.
 fn remove(list: &mut TrustList, text: &str, network: &Network) -> Result<(), CommandError> {
     let founder = network
         .founders

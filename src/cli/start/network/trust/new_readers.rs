@@ -14,9 +14,9 @@ use hypernode_node::api_types::AccountDocument;
 pub(super) fn visit(list: &TrustList, network: &Network) -> Result<Vec<String>, CommandError> {
     let mut warnings = Vec::new();
     for reader in list.readers.iter().filter(|reader| !network.readers().contains(reader)) {
-        match with_peer(network.id(), &reader.host, async |peer: &mut PeerClient| {
-            Ok(peer.hello.key)
-        }) {
+        let answer =
+            with_peer(network.id(), &reader.host, async |peer: &mut PeerClient| Ok(peer.hello.key));
+        match answer {
             Ok(key) if key == reader.key => {}
             Ok(key) => {
                 let message = format!("the node at {} has another key: {key}", reader.host);
@@ -32,7 +32,8 @@ pub(super) fn visit(list: &TrustList, network: &Network) -> Result<Vec<String>, 
     Ok(warnings)
 }
 
-/// A warning for each new reader that is no member. It can confirm registrations, but writes no records.
+/// A warning for each new reader that is no member. Such a reader can confirm registrations, but
+/// writes no records.
 pub(super) fn list_unregistered(
     list: &TrustList,
     network: &Network,
@@ -41,10 +42,8 @@ pub(super) fn list_unregistered(
     let mut warnings = Vec::new();
     for reader in list.readers.iter().filter(|reader| !network.readers().contains(reader)) {
         let path = format!("/v1/addresses/{}", network.address_of(&reader.key));
-        if api
-            .fetch_json::<AccountDocument>(&path)
-            .is_ok_and(|account| account.registered.is_none())
-        {
+        let account = api.fetch_json::<AccountDocument>(&path);
+        if account.is_ok_and(|account| account.registered.is_none()) {
             warnings.push(format!(
                 "the new reader at {} is not registered, so it cannot report payouts or tell holders \
                  of outages; register it if it is to pay",

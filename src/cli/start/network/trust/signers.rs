@@ -11,8 +11,8 @@ use super::Trust;
 pub(super) struct Signers {
     /// More than half of each group must sign. The present keys come first.
     groups: Vec<Vec<PublicKey>>,
-    /// Nodes do not ask that each added key signs. But nothing else shows that it is typed rightly,
-    /// and that somebody holds it.
+    /// The added keys, each of which must sign. Nodes do not require that, but nothing else shows
+    /// that a key is typed correctly, and that somebody holds it.
     added: Vec<PublicKey>,
 }
 
@@ -40,8 +40,9 @@ impl Signers {
     /// How many more signatures the list needs at least.
     pub(super) fn missing(&self, signed: &SignedList) -> usize {
         let added = self.added.iter().filter(|key| !signed.signatures.contains_key(key)).count();
-        let of_groups = self.groups.iter().map(|keys| signed.missing_signatures(keys));
-        of_groups.fold(signed.missing_signatures(&self.groups[0]) + added, usize::max)
+        let missing_by_group = self.groups.iter().map(|keys| signed.missing_signatures(keys));
+        let present_and_added = signed.missing_signatures(&self.groups[0]) + added;
+        missing_by_group.fold(present_and_added, usize::max)
     }
 
     /// The keys whose signatures would help.

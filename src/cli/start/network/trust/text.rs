@@ -152,7 +152,9 @@ fn print_next_signature(
     if report.missing_signatures > 0 {
         let missing = format_count(report.missing_signatures as u64, "more signature");
         out.line(format_args!("Nothing is sent. It needs at least {missing} of these keys:"))?;
-        report.may_sign.iter().try_for_each(|key| out.line(format_args!("  {key}")))?;
+        for key in &report.may_sign {
+            out.line(format_args!("  {key}"))?;
+        }
     }
     match (file.map(shell_quote), report.missing_signatures) {
         (None, _) => out.line("Give --key for each, or collect the signatures with --file list.json."),
