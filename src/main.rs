@@ -10,11 +10,11 @@ use hypernode_node::telemetry::nonblocking_writer;
 fn main() -> ExitCode {
     // A panic prints its usual message and exits with the code for a bug. The hook itself exits,
     // because the binary for boards is built without unwinding.
-    let say = std::panic::take_hook();
-    std::panic::set_hook(Box::new(move |what| {
-        // A reader who has stopped reading must not keep a broken node from ending.
+    let default_hook = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |info| {
+        // If nobody reads standard error, a blocked write must not keep a broken node from ending.
         if nonblocking_writer::has_room(std::io::stderr(), Duration::from_secs(2)) {
-            say(what);
+            default_hook(info);
         }
         std::process::exit(i32::from(Exit::Bug as u8));
     }));

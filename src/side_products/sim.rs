@@ -160,7 +160,8 @@ impl Pluggable for Sim {
         }
 
         if self.recovery {
-            let has_network_options = self.nodes.or(self.rounds).is_some() || self.faults.is_some();
+            let has_network_options =
+                self.nodes.is_some() || self.rounds.is_some() || self.faults.is_some();
             if has_network_options || self.switch || self.retries || self.closed_ports {
                 return Err(CommandError::usage(
                     "--recovery draws its own network; give only --seed",
@@ -299,10 +300,13 @@ fn run_closed_ports(
         format_count(summary.messages as u64, "message"),
     ))?;
 
-    run.outages.iter().try_for_each(|outage| printer.line(&format!("  {outage}")))?;
+    for outage in &run.outages {
+        printer.line(&format!("  {outage}"))?;
+    }
     // Only the alerts that went to the owner of the node that they are about are listed.
-    let mut alerts = run.mails.iter().filter(|mail| mail.to == mail.subject_host);
-    alerts.try_for_each(|mail| printer.line(&format!("  {mail}")))?;
+    for mail in run.mails.iter().filter(|mail| mail.to == mail.subject_host) {
+        printer.line(&format!("  {mail}"))?;
+    }
 
     printer.finish(&run.report, Some(Details::ClosedPorts(summary)), &run.command())
 }

@@ -62,8 +62,9 @@ pub(crate) struct Run {
 
 impl Run {
     pub(crate) fn run(self, global: &GlobalOptions) -> CommandResult {
-        let shapes_run = self.log.is_some() || self.record.is_some() || self.record_limit.is_some();
-        if self.install_only && shapes_run {
+        let has_run_options =
+            self.log.is_some() || self.record.is_some() || self.record_limit.is_some();
+        if self.install_only && has_run_options {
             return Err(CommandError::usage(
                 "--install-only takes no --log, --record or --record-limit",
             ));
@@ -71,8 +72,8 @@ impl Run {
 
         let rescued = if self.rescue { rescue::main_file(global.config()) } else { None };
         let config = rescued.clone().or_else(|| config::main_file(global.config()));
-        let again = self.restart_command(config.as_deref());
-        let after = match rescued {
+        let restart_command = self.restart_command(config.as_deref());
+        let after_stop = match rescued {
             Some(config) if self.install_only => {
                 rescue::install_only(&config).map(|()| AfterStop::Exit)
             }
@@ -82,14 +83,16 @@ impl Run {
             None => self.run_plainly(global),
         }?;
 
-        match (after, again) {
+        match (after_stop, restart_command) {
             (AfterStop::Exit, _) => Ok(Exit::Done),
             (AfterStop::Restart, None) => Ok(Exit::Later),
             (AfterStop::Restart, Some(mut command)) => {
                 log::logger().flush();
                 let failure =
                     CommandError::new(Exit::Later, "restart", "the node cannot start itself");
-                Err(failure.with_cause(&command.exec()).action("start it again"))
+                // `exec` returns only if it fails.
+                let error = command.exec();
+                Err(failure.with_cause(&error).action("start it again"))
             }
         }
     }
@@ -229,7 +232,8 @@ impl Run {
     }
 }
 
-/// The writer of the network file may believe that such a comment names a reader or a restart key.
+/// Warns of comments in the network file that look as if they named a reader or a restart key, but
+/// have no key. Whoever wrote the file may believe that they count.
 fn warn_of_notes(layers: &Layers) {
     let text = layers.network_file().and_then(|file| network_file::read(&file).ok());
     for (line, _) in key_comments(&text.unwrap_or_default()).filter(|(_, has_key)| !has_key) {
@@ -257,8 +261,8 @@ fn load_settings(layers: &Layers) -> Result<Settings, CommandError> {
     Ok(settings)
 }
 
-/// The package has an alert service that cannot read the key. Only without that does the node start
-/// one of its own.
+/// Whether the package's alert service, which cannot read the key, watches this node. Otherwise the
+/// node starts `hypernode watch` itself.
 fn has_watch_unit(layers: &Layers) -> bool {
     layers.file.as_deref() == Some(Path::new(config::FILE)) && Path::new(WATCH_UNIT).exists()
 }
@@ -268,7 +272,9 @@ fn child_command(words: &[&str], config: Option<&Path>) -> Command {
     // This is our own program also after an update has replaced its file.
     let mut command = Command::new("/proc/self/exe");
     command.arg0("hypernode").args(words);
-    command.args(config.iter().flat_map(|file| ["--config".as_ref(), file.as_os_str()]));
+    if let Some(file) = config {
+        command.arg("--config").arg(file);
+    }
     parent::make_child_exit_with_us(&mut command);
     command
 }

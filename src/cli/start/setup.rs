@@ -63,8 +63,8 @@ pub(crate) struct Setup {
 
 impl Setup {
     pub(crate) fn run(self, out: &mut Output) -> CommandResult {
-        let shapes_node = self.listen.is_some() || self.slot.is_some() || self.slots.is_some();
-        if self.page_only && (shapes_node || self.dir.is_some()) {
+        let has_node_options = self.listen.is_some() || self.slot.is_some() || self.slots.is_some();
+        if self.page_only && (has_node_options || self.dir.is_some()) {
             return Err(CommandError::usage("--page-only goes with --http and --clock only"));
         }
 

@@ -166,14 +166,15 @@ impl PowLedger {
             Action::Pay(Pay { from, to, amount, file }) => {
                 (send(&file, &payment(from, to, &amount)?), file)
             }
-            Action::Register(Register { owner, data, file }) => (
-                send(&file, &registry_transaction(owner, RegistryRequestKind::Register, data)),
-                file,
-            ),
-            Action::Unregister(Unregister { sender, data, file }) => (
-                send(&file, &registry_transaction(sender, RegistryRequestKind::Unregister, data)),
-                file,
-            ),
+            Action::Register(Register { owner, data, file }) => {
+                let transaction = registry_transaction(owner, RegistryRequestKind::Register, data);
+                (send(&file, &transaction), file)
+            }
+            Action::Unregister(Unregister { sender, data, file }) => {
+                let transaction =
+                    registry_transaction(sender, RegistryRequestKind::Unregister, data);
+                (send(&file, &transaction), file)
+            }
             Action::Rollback(Rollback { blocks, file }) => (roll_back(&file, blocks), file),
         };
 

@@ -27,11 +27,12 @@ use super::{ADVICE, CODE, monitors};
 
 /// Remembers what has stopped, so that the owner is told only once.
 const NOTE_FILE: &str = "left-out.json";
-/// How long the node's health names what has stopped. A holder could not end that otherwise.
+/// How long the node's health names what has stopped. Without a limit, a holder could never get rid
+/// of that hint.
 const SHOWN_MS: u64 = 14 * 24 * 3_600_000;
 /// How many of our records are read at a time.
 const RECORDS_PER_PAGE: usize = 16;
-/// How the paths of the side products begin, each with the access that it takes to be told why.
+/// The paths of the side products, each with the access that a client needs to get our explanation.
 const PATHS: [(&str, Access); 10] = [
     ("/v1/monitor{rest}", Access::Read),
     ("/v1/probes", Access::Read),
@@ -82,13 +83,15 @@ impl App for LeftOutApp {
         }
         let Some(dir) = handle.data_dir.clone() else { return Vec::new() };
 
-        // The note is read before the first status. A gap would make the alert go out again.
+        // The note is read before the first status. If the reason were missing for a moment, its
+        // alert would go out again.
         if let Ok(Some(stopped)) = json_file::read(&dir.join(NOTE_FILE)) {
             self.stopped.replace(Some(stopped));
             return Vec::new();
         }
         vec![context.executor.spawn(async move {
-            self.stopped.replace(find_and_note_stopped(&handle, &dir).await);
+            let stopped = find_and_note_stopped(&handle, &dir).await;
+            self.stopped.replace(stopped);
         })]
     }
 
@@ -110,8 +113,10 @@ impl App for LeftOutApp {
 impl Stopped {
     /// `None` if nothing has stopped, or if that is no news any more.
     fn describe(&self, now: Timestamp) -> Option<String> {
+        if now.since(self.since) > SHOWN_MS {
+            return None;
+        }
         let what = match (self.monitors, self.store) {
-            _ if now.since(self.since) > SHOWN_MS => return None,
             (true, true) => "your monitors and the key-value store have",
             (true, false) => "your monitors have",
             (false, true) => "the key-value store has",

@@ -1,5 +1,5 @@
-//! bash: one function that looks which command stands on the line, then at the option before the
-//! cursor.
+//! Completions for bash: one function that finds the command on the line, and then looks at the
+//! option before the cursor.
 
 use crate::cli::tools::tree::{CommandEntry, ValueKind, option_value_kind};
 

@@ -1,4 +1,4 @@
-//! fish: a line for each command and option, with the words that must stand before it.
+//! Completions for fish: a line for each command and option, with the words that must precede it.
 
 use crate::cli::tools::tree::{CommandEntry, ValueKind, one_line_description, option_value_kind};
 

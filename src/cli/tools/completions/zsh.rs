@@ -1,4 +1,4 @@
-//! zsh: like bash, with a word of explanation beside each choice.
+//! Completions for zsh: one function as for bash, which also shows a description of each choice.
 
 use crate::cli::tools::tree::{CommandEntry, ValueKind, one_line_description, option_value_kind};
 
@@ -51,14 +51,16 @@ pub(crate) fn script(entries: &[CommandEntry]) -> String {
             }
         }
 
-        let pairs = entry.info.commands.iter();
-        let pairs =
-            pairs.map(|command| described_choice(command.name, command.command.description));
-        let pairs: Vec<String> = pairs.collect();
-        let act = if pairs.is_empty() {
+        let subcommands: Vec<String> = entry
+            .info
+            .commands
+            .iter()
+            .map(|command| described_choice(command.name, command.command.description))
+            .collect();
+        let act = if subcommands.is_empty() {
             value_completion_action(entry.first_positional_kind())
         } else {
-            format!("commands=({}); _describe command commands; ", pairs.join(" "))
+            format!("commands=({}); _describe command commands; ", subcommands.join(" "))
         };
 
         let options: Vec<String> =
