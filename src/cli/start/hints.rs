@@ -29,7 +29,10 @@ pub(super) fn print_contact_and_page(
         ))?;
     }
 
-    let is_page_off = matches!(&node.options.page, PagePort::Http(address) if parse_http_port(address) == Ok(None));
+    let is_page_off = matches!(
+        &node.options.page,
+        PagePort::Http(address) if parse_http_port(address) == Ok(None)
+    );
     if is_page_off {
         return Ok(());
     }

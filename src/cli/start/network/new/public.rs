@@ -100,7 +100,7 @@ impl New {
             .action(
                 "let three people run `hypernode key new restart.pem`, and give each public key \
                  with --restart-key. For a trial, add --no-restart-keys",
-));
+            ));
         }
         Ok(())
     }
