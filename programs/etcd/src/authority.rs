@@ -1,9 +1,10 @@
 //! Lets in gRPC clients whose `:authority` is no host and port.
 //!
 //! etcd ignores that header, so its clients put anything there: the Go client 3.5.0 sends
-//! `#initially=[http://…]`, and others a list of all endpoints. hyper resets such a request before we
-//! see it, and has no option for that. So we replace the value on its way in, by as many `x`. With
-//! the same length, the table in which both ends remember headers (RFC 7541) stays in step.
+//! `#initially=[http://…]`, and others a list of all endpoints. hyper resets such a request before
+//! we see it, and has no option to accept it. So we overwrite the incoming value with the letter
+//! `x`. The length must not change, or the tables in which both ends remember headers (RFC 7541)
+//! would get out of step.
 
 use std::io;
 use std::pin::Pin;
@@ -37,7 +38,8 @@ impl<S> AnyAuthority<S> {
         AnyAuthority { stream, buffer: Vec::new(), checked_bytes: PREFACE_BYTES }
     }
 
-    /// Checks the first frame of the buffer once enough of it has come, and replaces a bad authority.
+    /// Checks the first frame of the buffer, and replaces a bad authority. Returns `None` if too
+    /// little of the frame has come.
     fn check_next_frame(&mut self) -> Option<()> {
         let &[a, b, c, kind, flags, ..] = self.buffer.first_chunk::<FRAME_HEAD_BYTES>()?;
         let mut length = u32::from_be_bytes([0, a, b, c]) as usize;
@@ -114,9 +116,9 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for AnyAuthority<S> {
 
 /// The payload of a `HEADERS` frame with its authority replaced, or `None` if it stays as it is.
 fn replace_authority(payload: &[u8], flags: u8) -> Option<Vec<u8>> {
-    let skipped =
-        usize::from(flags & PADDED_FLAG != 0) + 5 * usize::from(flags & PRIORITY_FLAG != 0);
-    let mut rest = payload.get(skipped..)?;
+    let pad_length_bytes = if flags & PADDED_FLAG != 0 { 1 } else { 0 };
+    let priority_bytes = if flags & PRIORITY_FLAG != 0 { 5 } else { 0 };
+    let mut rest = payload.get(pad_length_bytes + priority_bytes..)?;
     loop {
         // The first bits say how a header is given (RFC 7541, section 6).
         let (index_bits, has_value) = match *rest.first()? {

@@ -34,11 +34,11 @@ async fn compact_if_due(
     schedule: Arc<Mutex<CompactionSchedule>>,
     clock: Clock,
 ) -> Result<(), Error> {
-    let due = space.read(move |state| {
+    let due_revision = space.read(move |state| {
         let mut schedule = schedule.lock().unwrap_or_else(PoisonError::into_inner);
         schedule.poll(state, Duration::from_millis(clock.now()))
     });
-    let Some(revision) = due.await? else { return Ok(()) };
+    let Some(revision) = due_revision.await? else { return Ok(()) };
     let compact = Some(CompactionRequest { revision });
     let call = Command { compact, ..Command::default() }.encode_to_vec();
     within(write_timeout(call.len()), space.call(call)).await.map(drop)

@@ -92,7 +92,7 @@ impl Service {
         }
     }
 
-    /// Runs a stream. It ends with the quorum only if its client has asked for that.
+    /// Runs a stream. A loss of the quorum ends it only if its client requires a leader.
     async fn stream(
         &self,
         client: Client<'_>,

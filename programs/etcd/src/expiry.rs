@@ -3,8 +3,8 @@
 //!
 //! One member's word is enough, since any member may revoke a lease anyway.
 //!
-//! Keep-alives are sealed writes. To confirm them beside the chain would spare the card, but would
-//! need quorums that survive changes of members and lost outboxes.
+//! Keep-alives are sealed writes. Confirming them outside the chain would save disk writes, but
+//! would need quorums that survive changes of members and lost outboxes.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -50,8 +50,8 @@ pub(crate) fn new_query_reader() -> Arc<QueryEngine> {
 }
 
 /// Expires leases for ever. The caller may choose `T`, since this never returns.
-pub(crate) async fn run<T>(space: &Space, reader: Arc<QueryEngine>, clock: Clock) -> T {
-    let expirer = LeaseExpirer { space, reader, clock };
+pub(crate) async fn run<T>(space: &Space, engine: Arc<QueryEngine>, clock: Clock) -> T {
+    let expirer = LeaseExpirer { space, reader: engine, clock };
     let writes = LocalExecutor::new();
     let expire = async {
         loop {
@@ -66,14 +66,14 @@ pub(crate) async fn run<T>(space: &Space, reader: Arc<QueryEngine>, clock: Clock
 
 impl LeaseExpirer<'_> {
     async fn scan_and_expire<'a>(&'a self, writes: &LocalExecutor<'a>) -> Result<(), Error> {
-        let reader = Arc::clone(&self.reader);
+        let engine = Arc::clone(&self.reader);
         let clock = self.clock;
         if self.reader.with_timers(|timers| timers.is_empty()) {
             self.space.wait_for(|state| Ok(hypernode_kv::next_expiries(state, 1)?.pop())).await?;
         }
         let scan = self
             .space
-            .read(move |state| reader.with_timers(|timers| timers.scan(state, clock.now())));
+            .read(move |state| engine.with_timers(|timers| timers.scan(state, clock.now())));
         scan.await?;
         match self.reader.with_timers(|timers| timers.next_action(clock.now())) {
             Some(LeaseAction::Barrier(since)) => writes.spawn(self.write_barrier(since)).detach(),

@@ -1,13 +1,13 @@
-//! One stream of keep-alives.
+//! Serves one stream of keep-alives.
 //!
-//! etcd's Go client sends all its leases over one stream, and repeats each unanswered one twice a
-//! second. A renewal takes a seal, so one after another would fall behind for good. So the stream
-//! is read ahead, the renewals that wait share a record, and a repeat of a lease that is under way
-//! gets the answer of that renewal.
+//! etcd's Go client sends all its leases over one stream, and repeats each unanswered request twice
+//! a second. A renewal waits for a seal, so a server that renewed one lease after another would
+//! never catch up. Instead we read ahead in the stream, and the waiting renewals share a record. A
+//! repeated request for a lease that is being renewed gets the answer of that renewal.
 //!
 //! Each answer leaves as soon as its renewal has run, whatever the order of the requests. A client
-//! counts the time of its lease from the answer, so one that waited for other leases would promise
-//! too much.
+//! counts the time of its lease from the answer, so an answer that waited for other leases would
+//! promise more time than is left.
 //!
 //! A member that cannot write, for example because its clock is behind, refuses a renewal at once.
 //! Renewals overtake its other writes, except the records that it took before its first renewal.
@@ -35,7 +35,7 @@ pub(crate) async fn run(
     out: &ResponseWriter,
     renew: impl AsyncFn(i64) -> Result<LeaseResponse, Refusal>,
 ) -> Result<(), Refusal> {
-    let (done, results) = channel::bounded(RENEWALS_PER_STREAM_MAX);
+    let (result_sender, results) = channel::bounded(RENEWALS_PER_STREAM_MAX);
     let renew = &renew;
     // Maps each lease that is being renewed to the number of requests that wait for it.
     let mut in_flight = BTreeMap::<i64, u64>::new();
@@ -60,8 +60,12 @@ pub(crate) async fn run(
                 let waiting = in_flight.entry(id).or_default();
                 *waiting += 1;
                 if *waiting == 1 {
-                    let done = done.clone();
-                    tasks.spawn(async move { _ = done.send((id, renew(id).await)).await }).detach();
+                    let result_sender = result_sender.clone();
+                    let renewal = async move {
+                        let result = renew(id).await;
+                        let _ = result_sender.send((id, result)).await;
+                    };
+                    tasks.spawn(renewal).detach();
                 }
             }
             Wakeup::Renewed(id, answer) => {

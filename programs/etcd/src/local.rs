@@ -104,12 +104,12 @@ impl LocalStore {
 
     async fn try_read(&self, query: &Arc<Query>, limit: AnswerLimit) -> Result<Found, Refusal> {
         let query = Arc::clone(query);
-        let reader = Arc::clone(&self.reader);
+        let engine = Arc::clone(&self.reader);
         let clock = self.clock;
-        Ok(self
+        let found = self
             .space
-            .wait_for(move |state| reader.query_within(state, &query, clock.now(), limit))
-            .await?)
+            .wait_for(move |state| engine.query_within(state, &query, clock.now(), limit));
+        Ok(found.await?)
     }
 }
 

@@ -1,9 +1,9 @@
 //! What a server says about itself: its status, alarms, hashes and health.
 //!
-//! `/livez` is well if the store answers. `/readyz` also needs a quorum, and `/health` also a key
-//! space that is not full. They take etcd's options `verbose`, `exclude` and `serializable`. The
-//! store has no alarm for corruption, so the check `data_corruption` does not show that its data is
-//! intact.
+//! `/livez` passes if the store answers. `/readyz` also needs a quorum, and `/health` needs both a
+//! quorum and a key space that is not full. They take etcd's options `verbose`, `exclude` and
+//! `serializable`. The store has no alarm for corruption, so the check `data_corruption` does not
+//! show that its data is intact.
 
 use std::time::Duration;
 
@@ -42,7 +42,7 @@ const READINESS_CHECKS: &[&str] = &["data_corruption", "serializable_read", QUOR
 const QUORUM_CHECK: &str = "linearizable_read";
 
 impl Service {
-    /// `own_url` is the one that the client has dialled.
+    /// Answers a maintenance request. `own_url` is the URL that the client has dialled.
     pub(crate) async fn handle_maintenance(
         &self,
         method: MaintenanceMethod,
@@ -167,7 +167,8 @@ impl Service {
         Ok(u32::from_be_bytes(*hasher.finalize().first_chunk().expect("it has 32 bytes")))
     }
 
-    /// The store names this revision only to a watch that begins before it.
+    /// The revision of the last compaction, if any. The store tells it only to a watch that starts
+    /// at an earlier revision, so this asks for such a watch.
     async fn compacted_revision(
         &self,
         context: RequestContext<'_>,
@@ -182,7 +183,7 @@ impl Service {
     /// Answers `/version` and the health checks, which need no token, as in etcd.
     pub(crate) async fn answer_get(&self, uri: &Uri) -> Option<Response<ResponseBody>> {
         let path: Vec<_> = uri.path().split('/').skip(1).collect();
-        let (media_type, (is_well, body)) = match path[..] {
+        let (media_type, (is_healthy, body)) = match path[..] {
             ["version"] => {
                 let body = format!(
                     r#"{{"etcdserver":"{ETCD_VERSION}","etcdcluster":"{ETCD_CLUSTER_VERSION}"}}"#
@@ -193,10 +194,10 @@ impl Service {
                 let needs_quorum = !has_option(uri, "serializable", "true");
                 let needs_space = !has_option(uri, "exclude", "NOSPACE");
                 let reason = self.ill_health(needs_quorum, needs_space).await;
-                let is_well = reason.is_none();
+                let is_healthy = reason.is_none();
                 let reason = reason.unwrap_or_default();
-                let body = json!({ "health": is_well.to_string(), "reason": reason });
-                ("application/json", (is_well, body.to_string()))
+                let body = json!({ "health": is_healthy.to_string(), "reason": reason });
+                ("application/json", (is_healthy, body.to_string()))
             }
             [group @ ("livez" | "readyz"), ref rest @ ..] => {
                 let all = if group == "livez" { LIVENESS_CHECKS } else { READINESS_CHECKS };
@@ -214,30 +215,33 @@ impl Service {
             }
             _ => return None,
         };
-        let status = if is_well { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+        let status = if is_healthy { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
         Some(ResponseBody::full_response(status, media_type, body.into_bytes()))
     }
 
     /// Returns whether all these checks pass, and the report in etcd's form.
     async fn run_checks(&self, checks: &[&str], is_verbose: bool) -> (bool, String) {
-        let local_fault = self.ill_health(false, false).await;
-        let mut is_well = true;
+        let local_fault = self.ill_health(/* needs_quorum */ false, /* needs_space */ false).await;
+        let mut is_healthy = true;
         let mut report = String::new();
         for &check in checks {
             let fault = match &local_fault {
-                None if check == QUORUM_CHECK => self.ill_health(true, false).await,
+                None if check == QUORUM_CHECK => {
+                    self.ill_health(/* needs_quorum */ true, /* needs_space */ false).await
+                }
                 fault => fault.clone(),
             };
-            is_well &= fault.is_none();
+            is_healthy &= fault.is_none();
             report += &match fault {
                 Some(reason) => format!("[-]{check} failed: {reason}\n"),
                 None => format!("[+]{check} ok\n"),
             };
         }
-        if is_well && !is_verbose {
+        if is_healthy && !is_verbose {
             report.clear();
         }
-        (is_well, report + if is_well { "ok\n" } else { "\n" })
+        report += if is_healthy { "ok\n" } else { "\n" };
+        (is_healthy, report)
     }
 
     /// Why the server is not healthy, in etcd's words.

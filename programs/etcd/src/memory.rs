@@ -13,7 +13,8 @@ pub(crate) struct MemoryPool {
     unit_bytes: usize,
     unit_count: usize,
     free_units: Arc<Semaphore>,
-    /// Held while units are collected. Two that each held some could wait for each other for ever.
+    /// Held while a request collects its units. Otherwise two requests could each hold some units,
+    /// and wait for each other for ever.
     turn: Mutex<()>,
 }
 

@@ -130,6 +130,7 @@ fn strip_prefix(path: &str) -> &str {
     PATH_PREFIXES.into_iter().find_map(|prefix| path.strip_prefix(prefix)).unwrap_or(path)
 }
 
+/// The end of the error message for a method that we lack: what to use instead, or why not.
 fn alternative(name: &str) -> &'static str {
     let name = name.to_ascii_lowercase();
     match name.split_once('/').unwrap_or_default() {

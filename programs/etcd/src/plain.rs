@@ -67,10 +67,10 @@ async fn answer_body(
     service: &Service,
     head: &Head,
     client: Client<'_>,
-    share: &RefCell<MemoryPermit>,
+    permit: &RefCell<MemoryPermit>,
     mut request: RequestBody,
 ) -> Result<(&'static str, Vec<u8>), Refusal> {
-    let context = service.request_context(client, share);
+    let context = service.request_context(client, permit);
     let path = head.uri.path();
     if context.access == Access::None {
         return Err(match client.token {
@@ -82,7 +82,8 @@ async fn answer_body(
         require_write_access(context)?;
     }
 
-    if !request.read_to_end().await? {
+    let is_within_limit = request.read_to_end().await?;
+    if !is_within_limit {
         return Err(Error::TooLong.into());
     }
     if !matches!(path, "/v1/kv/calls" | "/v1/kv/query" | "/v1/kv/renewals") {
@@ -169,14 +170,14 @@ async fn answer_gateway(
             return Ok(ranges::encode(&ranges::GroupResult::Full));
         }
         // A gateway whose journal has no key sends no signature.
-        let ran = match ranges::decode(body) {
+        let result = match ranges::decode(body) {
             Ok((group, signature)) => service.space.call_signed(group, signature),
             Err(_) => service.space.call_numbered(
                 ranges::decode(body)
                     .map_err(|_| invalid_argument_error("expected the calls of a gateway"))?,
             ),
         };
-        return Ok(ranges::encode(&service.write(body.len(), ran).await?));
+        return Ok(ranges::encode(&service.write(body.len(), result).await?));
     }
     check_step_count(body, MessageKind::Query)?;
     let query = Query::decode(body).map_err(invalid_argument_error)?;
@@ -214,8 +215,11 @@ async fn run_query(
         return service.read_within(context.permit, query, FORWARDED_ANSWER_BYTES_MAX).await;
     }
     let read = service.space.query_within(query, FORWARDED_ANSWER_BYTES_MAX);
-    let (found, share) = timeout(LONG_POLL_TIMEOUT, read).await.transpose()?.unwrap_or_default();
-    context.permit.replace(share);
+    let (found, permit) = match timeout(LONG_POLL_TIMEOUT, read).await {
+        Some(result) => result?,
+        None => (Found::default(), MemoryPermit::default()),
+    };
+    context.permit.replace(permit);
     Ok(found)
 }
 
