@@ -94,8 +94,8 @@ impl Queues<'_> {
         let key = [&name[..], format!("/{lease:x}").as_bytes()].concat();
         let mut own = LeaderKey { name, key, rev: 0, lease };
         // A key that is there already keeps its place, and only gets the new value.
-        let again = vec![put_if_other(&own, &value), get(&own.key)];
-        let joined = self.if_created_at(&own, put(&own, value), again).await;
+        let if_present = vec![put_if_other(&own, &value), get(&own.key)];
+        let joined = self.if_created_at(&own, put(&own, value), if_present).await;
         // etcd's service is a client of its own store, and loses the code of a missing lease.
         let mut joined = match joined {
             Err(refusal) if refusal.status() == Code::NotFound => {
@@ -107,9 +107,8 @@ impl Queues<'_> {
             joined.responses.pop().and_then(|response| response.response_range?.kvs.pop());
         own.rev = present.map_or(revision(&joined.header), |kv| kv.create_revision);
 
-        let first =
-            quorum::guard(&*self.service.space, quorum::no_leader, self.wait_for_turn(&own));
-        match first.or(async { Err(self.out.wait_for_cancellation().await) }).await {
+        let turn = quorum::guard(&*self.service.space, quorum::no_leader, self.wait_for_turn(&own));
+        match turn.or(async { Err(self.out.wait_for_cancellation().await) }).await {
             Ok(header) => Ok((header, own)),
             Err(refusal) => {
                 // If this fails too, the key goes with its lease.
@@ -120,13 +119,13 @@ impl Queues<'_> {
     }
 
     async fn wait_for_turn(&self, own: &LeaderKey) -> Result<Option<ResponseHeader>, Refusal> {
-        // The key was created by a write, so its revision is at least 2, and this is not 0, which
-        // would mean no limit.
+        // Our key was created by a write, so its revision is at least 2. The limit is therefore
+        // never 0, which would mean no limit.
         let max_create_revision = own.rev - 1;
-        let before =
+        let predecessor =
             RangeRequest { max_create_revision, ..queue_end(&own.name, SortOrder::Descend) };
         while let LeaderResponse { header, kv: Some(KeyValue { key, .. }) } =
-            self.find(before.clone()).await?
+            self.find(predecessor.clone()).await?
         {
             let start_revision = revision(&header) + 1;
             self.next_events(&mut WatchCreateRequest { key, start_revision, ..Default::default() })

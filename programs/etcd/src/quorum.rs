@@ -1,5 +1,6 @@
-//! Refuses requests that need a quorum while the member has none. The words are those of an etcd
-//! without a leader, since clients compare them, and the code lets them try another member.
+//! Refuses requests that need a quorum while the member has none. The messages are those that etcd
+//! gives when it has no leader, since clients compare them. The code `Unavailable` makes clients
+//! try another member.
 //!
 //! A write that is refused with "no leader" has no effect. One that was already under way gets
 //! "request timed out", and may still happen. A watch ends if it requires a leader, and otherwise

@@ -91,7 +91,9 @@ impl RequestBody {
             }
         }
         let length = match self.incoming.size_hint().exact() {
-            Some(left) => usize::try_from(left.saturating_add(self.unread.len() as u64)).ok(),
+            Some(remaining) => {
+                usize::try_from(remaining.saturating_add(self.unread.len() as u64)).ok()
+            }
             None => Some(REQUEST_BYTES_MAX),
         };
         let result = match length {
@@ -115,9 +117,10 @@ impl RequestBody {
         self.unread.reserve_exact(bytes.saturating_sub(self.unread.len()));
         let read = async {
             while self.unread.len() < bytes {
-                let has_more = timeout(STALL_TIMEOUT, self.read_more())
-                    .await
-                    .ok_or_else(slow_client_error)??;
+                let Some(result) = timeout(STALL_TIMEOUT, self.read_more()).await else {
+                    return Err(slow_client_error());
+                };
+                let has_more = result?;
                 if !has_more {
                     break;
                 }

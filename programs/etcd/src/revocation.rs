@@ -32,6 +32,7 @@ pub(crate) async fn guard<T>(
     let mut earlier = Access::None;
     let mut ticks = Timer::interval(IDLE_CHECK_INTERVAL);
     let revoked = poll_fn(|context| {
+        // Polling until the timer is pending makes it wake this task at its next tick.
         while ticks.poll_next(context).is_ready() {}
         let access = service.access_level(client);
         let has_lost_access = access < earlier;

@@ -117,7 +117,7 @@ pub async fn serve_with_limits(
     limits: ClientLimits,
 ) -> Error {
     let executor = Rc::new(LocalExecutor::new());
-    let tasks = ServerContext {
+    let server = ServerContext {
         executor: Rc::downgrade(&executor),
         call_permits: Arc::new(Semaphore::new(limits.requests())),
         request_memory: Rc::new(RequestMemory::new(service.space.request_memory_bytes())),
@@ -127,51 +127,53 @@ pub async fn serve_with_limits(
         http1_connection: None,
     };
     let port = listeners.port.map(|port| {
-        let next = async move || Ok(port.accept().await?.0);
-        executor.spawn(accept(limits.connections, next, serve_tcp, tasks.clone()))
+        let next_stream = async move || Ok(port.accept().await?.0);
+        executor.spawn(accept(limits.connections, next_stream, serve_tcp, server.clone()))
     });
     let socket = listeners.socket.map(|socket| {
-        let next = async move || Ok(socket.accept().await?.0);
-        let serve = |stream, tasks| answer_http1(stream, None, tasks);
-        executor.spawn(accept(SOCKET_CONNECTIONS_MAX, next, serve, tasks.clone()))
+        let next_stream = async move || Ok(socket.accept().await?.0);
+        let serve = |stream, server| answer_http1(stream, None, server);
+        executor.spawn(accept(SOCKET_CONNECTIONS_MAX, next_stream, serve, server.clone()))
     });
-    let why = executor.run(tasks.service.space.run()).await;
+    let why = executor.run(server.service.space.run()).await;
     drop((port, socket));
     why
 }
 
 async fn accept<S: 'static, F: Future<Output = ConnectionResult> + 'static>(
     connections_max: usize,
-    next: impl AsyncFn() -> io::Result<S>,
+    next_stream: impl AsyncFn() -> io::Result<S>,
     serve: fn(S, ServerContext) -> F,
-    tasks: ServerContext,
+    server: ServerContext,
 ) {
     let serve = |stream, is_refused| {
-        let tasks = ServerContext { is_refused, ..tasks.clone() };
+        let server = ServerContext { is_refused, ..server.clone() };
         async move {
-            if let Err(error) = serve(stream, tasks).await {
+            if let Err(error) = serve(stream, server).await {
                 log::debug!("the store has lost a connection: {error}");
             }
         }
     };
-    accept_or_refuse(tasks.executor.clone(), connections_max, next, serve, |error| {
+    accept_or_refuse(server.executor.clone(), connections_max, next_stream, serve, |error| {
         log::warn!("the store accepts no connection: {error}");
     })
     .await
 }
 
-async fn serve_tcp(stream: TcpStream, tasks: ServerContext) -> ConnectionResult {
+async fn serve_tcp(stream: TcpStream, server: ServerContext) -> ConnectionResult {
     stream.set_nodelay(true)?;
-    let ends = Some((stream.peer_addr()?.ip().to_canonical(), stream.local_addr()?));
+    let addresses = Some((stream.peer_addr()?.ip().to_canonical(), stream.local_addr()?));
     // HTTP/2 begins with `PRI`, and no HTTP/1 method that we serve begins with `PR`.
     let mut start = [0; 2];
     timeout(CLIENT_TIMEOUT, stream.peek(&mut start)).await.ok_or("timed out")??;
     if start != *b"PR" {
-        return answer_http1(stream, ends, tasks).await;
+        return answer_http1(stream, addresses, server).await;
     }
-    let mut http = http2::Builder::new(tasks.clone());
-    // A client would let a call beyond this limit wait. Ours is reached first, and refuses it.
-    let streams_max = u32::try_from(tasks.limits.requests()).unwrap_or(u32::MAX).saturating_add(64);
+    let mut http = http2::Builder::new(server.clone());
+    // A client would queue its calls beyond HTTP/2's limit of streams. So that limit is above our
+    // limit of requests, which refuses such calls at once.
+    let streams_max =
+        u32::try_from(server.limits.requests()).unwrap_or(u32::MAX).saturating_add(64);
     http.timer(SmolTimer::new()).max_concurrent_streams(streams_max);
     // A date would enter the table of headers that both ends keep, once a second. Without it the
     // table stays the same, as with etcd, and a client survives a proxy that has dropped an answer.
@@ -180,20 +182,20 @@ async fn serve_tcp(stream: TcpStream, tasks: ServerContext) -> ConnectionResult 
     http.initial_connection_window_size(CONNECTION_WINDOW_BYTES);
     http.keep_alive_interval(3 * CLIENT_TIMEOUT).keep_alive_timeout(CLIENT_TIMEOUT);
     let answer = service_fn(move |request| {
-        let tasks = tasks.clone();
-        async move { Ok::<_, Infallible>(respond(request, ends, tasks).await) }
+        let server = server.clone();
+        async move { Ok::<_, Infallible>(respond(request, addresses, server).await) }
     });
     Ok(http.serve_connection(FuturesIo::new(AnyAuthority::new(stream)), answer).await?)
 }
 
 async fn answer_http1(
     stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
-    ends: ClientAndLocalAddress,
-    tasks: ServerContext,
+    addresses: ClientAndLocalAddress,
+    server: ServerContext,
 ) -> ConnectionResult {
     let (connection, closed) = channel::bounded(1);
-    let tasks = ServerContext { http1_connection: Some(connection), ..tasks };
-    let respond = async |request| respond(request, ends, tasks.clone()).await;
+    let server = ServerContext { http1_connection: Some(connection), ..server };
+    let respond = async |request| respond(request, addresses, server.clone()).await;
     // Without `writev`, hyper copies each chunk into a buffer that no permit covers.
     let serve = async {
         Ok(serve_http1(stream, 3 * CLIENT_TIMEOUT, |builder| builder.writev(true), respond).await?)
@@ -203,20 +205,20 @@ async fn answer_http1(
 
 async fn respond(
     request: Request<Incoming>,
-    ends: ClientAndLocalAddress,
-    tasks: ServerContext,
+    addresses: ClientAndLocalAddress,
+    server: ServerContext,
 ) -> Response<ResponseBody> {
     let (head, body) = request.into_parts();
-    let permit = tasks.call_permits.try_acquire_arc();
-    let body = RequestBody::new(body, Rc::clone(&tasks.request_memory));
+    let permit = server.call_permits.try_acquire_arc();
+    let body = RequestBody::new(body, Rc::clone(&server.request_memory));
     let is_plain = head.uri.path().starts_with("/v1/");
     let admitted = match permit {
         // With this code a client tries another member.
-        _ if tasks.is_refused => Err(Refusal::new(
+        _ if server.is_refused => Err(Refusal::new(
             Code::Unavailable,
             format!(
                 "this member takes {} connections, and has that many",
-                tasks.limits.connections
+                server.limits.connections
             ),
         )),
         None => Err(Refusal::with_etcd_prefix(Code::ResourceExhausted, "too many requests")),
@@ -230,9 +232,9 @@ async fn respond(
     if is_plain {
         let answer = async {
             let _permit = admitted?;
-            let client = identify_client(&head, ends);
-            let (response, sending) = plain::answer(&tasks.service, &head, client, body).await?;
-            tasks.execute(sending);
+            let client = identify_client(&head, addresses);
+            let (response, sending) = plain::answer(&server.service, &head, client, body).await?;
+            server.execute(sending);
             Ok::<_, Refusal>(response)
         };
         return answer.await.unwrap_or_else(|refusal| plain::error_response(&refusal));
@@ -240,20 +242,20 @@ async fn respond(
     // A store that is at its limits is alive, and a supervisor must not restart it for that.
     if head.method != Method::POST
         && (admitted.is_ok() || head.uri.path().starts_with("/livez"))
-        && let Some(response) = tasks.service.answer_get(&head.uri).await
+        && let Some(response) = server.service.answer_get(&head.uri).await
     {
         return response;
     }
-    start_call(head, body, ends, admitted, tasks).await
+    start_call(head, body, addresses, admitted, server).await
 }
 
 /// Runs a call of etcd's API in a task, and returns the response once it has begun.
 async fn start_call(
     head: Head,
     body: RequestBody,
-    ends: ClientAndLocalAddress,
+    addresses: ClientAndLocalAddress,
     admitted: Result<SemaphoreGuardArc, Refusal>,
-    tasks: ServerContext,
+    server: ServerContext,
 ) -> Response<ResponseBody> {
     let is_grpc = head
         .headers
@@ -261,15 +263,15 @@ async fn start_call(
         .is_some_and(|content_type| content_type.as_bytes().starts_with(b"application/grpc"));
     let codec = if is_grpc { Codec::Grpc } else { Codec::Json };
     let (mut responses, parts) = ResponseWriter::new(codec);
-    let service = Rc::clone(&tasks.service);
-    responses.watchdog = tasks.http1_connection.clone().map(Watchdog::new);
+    let service = Rc::clone(&server.service);
+    responses.watchdog = server.http1_connection.clone().map(Watchdog::new);
     // A client of gRPC cancels its call itself.
     responses.timeout = if is_grpc { None } else { requested_timeout(&head) };
     let is_stream = head.method == Method::POST
         && method::Method::from_path(head.uri.path()).is_ok_and(method::Method::is_stream);
     let unimplemented_status = unimplemented_status(&head);
-    let watches_max = tasks.limits.watches_per_stream();
-    tasks.execute(async move {
+    let watches_max = server.limits.watches_per_stream();
+    server.execute(async move {
         let work = async {
             let _permit = admitted?;
             if head.method != Method::POST {
@@ -277,14 +279,14 @@ async fn start_call(
                                /readyz; metrics are on the node's HTTP port";
                 return Err(Refusal::new(Code::Unimplemented, message));
             }
-            let client = identify_client(&head, ends);
+            let client = identify_client(&head, addresses);
             let requests = RequestReader::new(codec, body);
             service.answer(head.uri.path(), client, watches_max, requests, &responses).await
         };
         let outcome = work.await;
         responses.end(outcome).await;
     });
-    let mut response = parts.into_response(is_stream, tasks.http1_connection.is_some()).await;
+    let mut response = parts.into_response(is_stream, server.http1_connection.is_some()).await;
     if response.status() == StatusCode::NOT_IMPLEMENTED {
         *response.status_mut() = unimplemented_status;
     }
@@ -318,14 +320,14 @@ fn requested_timeout(head: &Head) -> Option<Duration> {
     unit.checked_mul(count.parse().ok()?).filter(|duration| !duration.is_zero())
 }
 
-fn identify_client(head: &Head, ends: ClientAndLocalAddress) -> Client<'_> {
+fn identify_client(head: &Head, addresses: ClientAndLocalAddress) -> Client<'_> {
     let token = ["token", "grpc-metadata-token", "authorization"]
         .into_iter()
         .find_map(|name| header_text(head, name))
         .map(|token| token.trim_start_matches("Bearer "));
     // Guards trust loopback. So a client behind a proxy on this machine is shown to them without an
     // address.
-    let ends = ends.map(|(ip, own)| {
+    let addresses = addresses.map(|(ip, own)| {
         let is_proxied = ip.is_loopback() && !RequestSender::new(head).is_local(ip);
         (if is_proxied { Ipv4Addr::UNSPECIFIED.into() } else { ip }, own)
     });
@@ -336,7 +338,13 @@ fn identify_client(head: &Head, ends: ClientAndLocalAddress) -> Client<'_> {
     let idempotency_key = header_text(head, "idempotency-key");
     let is_tls = header_text(head, "x-forwarded-proto") == Some("https");
     let tls_host = if is_tls { header_text(head, "x-forwarded-host") } else { None };
-    Client { remote_and_local_address: ends, tls_host, token, idempotency_key, requires_leader }
+    Client {
+        remote_and_local_address: addresses,
+        tls_host,
+        token,
+        idempotency_key,
+        requires_leader,
+    }
 }
 
 fn header_text<'a>(head: &'a Head, name: &str) -> Option<&'a str> {

@@ -44,7 +44,8 @@ pub struct Service {
 /// The sender of a request, and the credentials that it shows.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Client<'a> {
-    /// The client's address, and ours as it dialled it. `None` for our node, which checks its own.
+    /// The client's address, and ours as it dialled it. `None` for requests that our node forwards,
+    /// since it checks their access itself.
     pub remote_and_local_address: Option<(IpAddr, SocketAddr)>,
     /// The host and port that the client has dialled, if a proxy with TLS names them.
     pub tls_host: Option<&'a str>,
@@ -80,19 +81,20 @@ impl Service {
     pub(crate) fn request_context<'a>(
         &self,
         client: Client<'a>,
-        share: &'a RefCell<MemoryPermit>,
+        permit: &'a RefCell<MemoryPermit>,
     ) -> RequestContext<'a> {
         RequestContext {
             access: self.access_level(client),
             idempotency_key: client.idempotency_key,
-            permit: share,
+            permit,
         }
     }
 
     pub(crate) fn access_level(&self, client: Client<'_>) -> Access {
-        client
-            .remote_and_local_address
-            .map_or(Access::Write, |(ip, _)| (self.guard)(ip, client.token))
+        match client.remote_and_local_address {
+            Some((ip, _)) => (self.guard)(ip, client.token),
+            None => Access::Write,
+        }
     }
 
     pub(crate) async fn handle_kv(
@@ -151,8 +153,9 @@ impl Service {
         txn: TxnRequest,
     ) -> Result<TxnResponse, Refusal> {
         kv::check(&txn)?;
-        let mut steps = txn.success.iter().chain(&txn.failure).peekable();
-        let fresh = steps.peek().is_none() || !steps.all(is_serializable_read);
+        let has_no_steps = txn.success.is_empty() && txn.failure.is_empty();
+        let fresh =
+            has_no_steps || !txn.success.iter().chain(&txn.failure).all(is_serializable_read);
         let done: TxnResponse = if kv::is_read_only(&txn) {
             let query = Query { fresh, txn: Some(txn), ..Query::default() };
             self.read(context.permit, query).await?.txn.unwrap_or_default()
@@ -280,8 +283,8 @@ impl Service {
         if is_fresh {
             read = Box::pin(quorum::guard(&*self.space, quorum::no_leader, read));
         }
-        let (found, share) = with_timeout(read).await?;
-        held.replace(share);
+        let (found, permit) = with_timeout(read).await?;
+        held.replace(permit);
         Ok(found)
     }
 

@@ -53,7 +53,7 @@ pub(super) async fn read_range(
     mut options: RequestOptions,
 ) -> Result<RangeResponse, Refusal> {
     let limit = options.take_number("limit", 1)?.unwrap_or(KEYS_PER_PAGE_DEFAULT);
-    let serializable = options.take_number("stale", 0)? > Some(0);
+    let serializable = options.take_number("stale", 0)?.is_some_and(|stale| stale > 0);
     if limit > KEYS_PER_PAGE_MAX {
         return Err(options.bad_option_error(format!("limit is 1 to {KEYS_PER_PAGE_MAX}")));
     }
@@ -76,16 +76,18 @@ pub(super) fn render_page(
 ) -> (Vec<Value>, Option<Vec<u8>>) {
     let mut shown = Vec::new();
     let mut bytes = 0;
-    for kv in found.kvs.iter().take(found.kvs.len().saturating_sub(usize::from(found.more))) {
-        let key = show(kv);
-        bytes += key.to_string().len();
+    // If there are more keys, the last one was read only to find the next page's start.
+    let page_length = if found.more { found.kvs.len().saturating_sub(1) } else { found.kvs.len() };
+    for kv in &found.kvs[..page_length] {
+        let entry = show(kv);
+        bytes += entry.to_string().len();
         if bytes > PAGE_BYTES_MAX && !shown.is_empty() {
             break;
         }
-        shown.push(key);
+        shown.push(entry);
     }
-    let next = found.kvs.get(shown.len()).map(|kv| kv.key.clone());
-    (shown, next)
+    let next_key = found.kvs.get(shown.len()).map(|kv| kv.key.clone());
+    (shown, next_key)
 }
 
 /// Answers `POST /v1/kv/put`, which sets one key.
@@ -193,9 +195,10 @@ pub(super) async fn poll_changes(
         };
         return Err(Refusal::new(Code::OutOfRange, message));
     }
-    let (changes, next) = render_changes(&news.events);
-    let next = next.or(found.next.pop()).unwrap_or(start_revision);
-    Ok(json!({ "changes": changes, "next": next }))
+    let (changes, first_left_out) = render_changes(&news.events);
+    let next_unread = found.next.pop();
+    let next_revision = first_left_out.or(next_unread).unwrap_or(start_revision);
+    Ok(json!({ "changes": changes, "next": next_revision }))
 }
 
 /// Renders the whole revisions that fit into one page, and returns the first that does not.
@@ -254,8 +257,8 @@ fn key_to_json(kv: &KeyValue) -> Value {
     key
 }
 
-/// Adds bytes to an object: as text under `name` if they are UTF-8, else under `NAME_base64`. So
-/// are long texts that consist largely of control characters.
+/// Adds bytes to an object, as text under `name`. If they are not UTF-8, or have very many control
+/// characters, they are added as base64 under `NAME_base64` instead.
 pub(super) fn insert_bytes(object: &mut Value, name: &str, bytes: &[u8]) {
     let long_escapes = bytes.iter().filter(|&&byte| byte < b' ' && !b"\n\r\t".contains(&byte));
     let is_compact = long_escapes.count() <= CONTROL_CHARACTERS_MAX;

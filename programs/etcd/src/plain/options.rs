@@ -25,7 +25,8 @@ impl RequestOptions {
             is_from_query_string: true,
         };
         for (name, value) in form_urlencoded::parse(query.as_bytes()) {
-            if options.remaining.insert(name.to_string(), value.into()).is_some() {
+            let earlier_value = options.remaining.insert(name.to_string(), value.into());
+            if earlier_value.is_some() {
                 return Err(
                     options.bad_option_error(format!("{} is there twice", quote_name(&name)))
                 );

@@ -61,14 +61,14 @@ pub(super) async fn list(
     let range_end = appended_key(&prefix, i64::MAX);
     let request = RangeRequest { key, range_end, ..RangeRequest::default() };
     let found = keys::read_range(service, context, request, options).await?;
-    let (records, next) = keys::render_page(&found, |kv: &KeyValue| {
+    let (records, next_key) = keys::render_page(&found, |kv: &KeyValue| {
         let mut record = json!({ "revision": kv.create_revision });
         keys::insert_bytes(&mut record, "content", &kv.value);
         record
     });
-    let after = found.header.map_or(0, |header| header.revision + 1).max(from);
-    let from = found.kvs.get(records.len()).map_or(after, |kv| kv.create_revision);
-    Ok(json!({ "records": records, "more": next.is_some(), "next": from }))
+    let after_newest = found.header.map_or(0, |header| header.revision + 1).max(from);
+    let next_revision = found.kvs.get(records.len()).map_or(after_newest, |kv| kv.create_revision);
+    Ok(json!({ "records": records, "more": next_key.is_some(), "next": next_revision }))
 }
 
 /// Takes the option `topic`, and returns the prefix of the keys that hold its records.
