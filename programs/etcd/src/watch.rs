@@ -1,5 +1,5 @@
-//! The watches of one stream. Each holds only its next revision, and reads on when the client has
-//! taken what it got.
+//! Serves the watches of one stream. A watch buffers no events: it holds only its next revision,
+//! and reads more changes once the client has taken the previous ones.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -86,14 +86,17 @@ pub(crate) async fn run(
         match asked.or(progress_tick).or(stream.next_changes()).await? {
             Wakeup::Request(None) => is_client_sending = false,
             Wakeup::Request(Some(request)) => stream.on_request(request).await?,
-            Wakeup::Changes(changes) => stream.on_changes(changes.0, changes.1).await?,
+            Wakeup::Changes(changes) => {
+                let (found, permit) = *changes;
+                stream.on_changes(found, permit).await?;
+            }
             Wakeup::ProgressTick => stream.notify_idle_watches().await?,
         }
     }
 }
 
 impl WatchStream<'_> {
-    /// It is safe to cancel.
+    /// Waits until a watch has changes. It is safe to cancel.
     async fn next_changes(&mut self) -> Result<Wakeup, Refusal> {
         if self.watches.is_empty() {
             return pending().await;
@@ -172,9 +175,9 @@ impl WatchStream<'_> {
     /// Moves each watch past the revisions that were read, and sends their events.
     async fn on_changes(&mut self, found: Found, permit: MemoryPermit) -> Result<(), Refusal> {
         self.out.permit.replace(permit);
-        for (response, next) in found.news.into_iter().zip(found.next) {
+        for (response, next_revision) in found.news.into_iter().zip(found.next) {
             let Some(watch) = self.watches.get_mut(&response.watch_id) else { continue };
-            watch.query.start_revision = next;
+            watch.query.start_revision = next_revision;
             if response.canceled {
                 self.watches.remove(&response.watch_id);
                 self.send(found.revision, response).await?;
@@ -220,11 +223,11 @@ impl WatchStream<'_> {
         while let Some(first) = rest.next() {
             let mut bytes = first.encoded_len();
             let mut events = vec![first];
-            while let Some(next) =
+            while let Some(event) =
                 rest.next_if(|event| bytes + event.encoded_len() < FRAGMENT_BYTES_MAX)
             {
-                bytes += next.encoded_len();
-                events.push(next);
+                bytes += event.encoded_len();
+                events.push(event);
             }
             let header = self.header(revision);
             let fragment = rest.peek().is_some();

@@ -121,7 +121,8 @@ impl RequestReader {
             if self.body.unread.len() > STREAMED_MESSAGE_BYTES_MAX {
                 return Err(hypernode_runner::Error::TooLong.into());
             }
-            if self.body.read_more().await? {
+            let has_more = self.body.read_more().await?;
+            if has_more {
                 continue;
             }
             if is_lenient || self.body.unread.trim_ascii().is_empty() {
@@ -151,14 +152,15 @@ impl RequestReader {
     async fn buffer_unary(&mut self) -> Result<(), Refusal> {
         let body = &mut self.body;
         if self.codec == Codec::Json {
-            if !body.read_to_end().await? {
+            let is_within_limit = body.read_to_end().await?;
+            if !is_within_limit {
                 return Err(message_too_large_error(format_args!("over {MESSAGE_BYTES_MAX}")));
             }
             return body.check_json_value_count();
         }
         loop {
-            let length = body.unread.first_chunk::<GRPC_PREFIX_BYTES>();
-            match length.map(|&[_, length @ ..]| u32::from_be_bytes(length) as usize) {
+            let prefix = body.unread.first_chunk::<GRPC_PREFIX_BYTES>();
+            match prefix.map(|&[_, length @ ..]| u32::from_be_bytes(length) as usize) {
                 Some(length) if length > MESSAGE_BYTES_MAX => {
                     return Err(message_too_large_error(length));
                 }
@@ -330,9 +332,11 @@ impl ResponseBody {
         response
     }
 
-    /// Wraps this body in a response, once its first frame has come. If that is a refusal, JSON has
-    /// it in the status, and gRPC in the head: its clients try another server only before they have
-    /// got a head without one. `has_whole_messages` says that the writer does not split them.
+    /// Wraps this body in a response, once its first frame has come. If that frame is a refusal,
+    /// JSON reports it in the HTTP status. gRPC reports it in the headers, since its clients try
+    /// another server only if they have not yet got headers without an error.
+    ///
+    /// `has_whole_messages` says that the writer sends each message in one frame.
     pub(crate) async fn into_response(
         mut self,
         is_stream: bool,

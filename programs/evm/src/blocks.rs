@@ -161,13 +161,13 @@ pub(crate) fn append(
     new: &mut Block,
 ) -> Result<(), Fault> {
     new.hash = new.header().hash_slow();
-    let others = state.bytes() - head.history_bytes;
+    let non_history_bytes = state.bytes() - head.history_bytes;
     rows::put(state, &key(BLOCK_PREFIX, &new.number.to_be_bytes()), new)?;
     for hash in new.block_and_tx_hashes() {
         rows::put(state, &key(NUMBER_BY_HASH_PREFIX, &hash.0), &new.number)?;
     }
 
-    while state.bytes() - others > HISTORY_BYTES_MAX {
+    while state.bytes() - non_history_bytes > HISTORY_BYTES_MAX {
         if let Some(oldest) = block(state, head.oldest)? {
             for hash in oldest.block_and_tx_hashes() {
                 state.delete(&key(NUMBER_BY_HASH_PREFIX, &hash.0))?;
@@ -177,6 +177,6 @@ pub(crate) fn append(
         head.oldest += 1;
     }
     head.newest = new.number;
-    head.history_bytes = state.bytes() - others;
+    head.history_bytes = state.bytes() - non_history_bytes;
     rows::put(state, &[HEAD_KEY], &head)
 }

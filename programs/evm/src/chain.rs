@@ -1,5 +1,5 @@
-//! The chain as a program. A call is its genesis, a transaction, or from the switch on a request
-//! for an empty block.
+//! The chain as a program. A call is its genesis, a transaction, or a request for an empty block.
+//! Empty blocks are taken only after the network's switch of rules.
 //!
 //! Each transaction is an Ethereum block of its own. So its receipt does not depend on later
 //! transactions, and no member gets to choose where a block ends. A call can also add an empty
@@ -129,44 +129,48 @@ impl EvmProgram {
         let tx = transaction::decode(bytes, head.chain_id)?;
         state.spend_fuel(SIGNATURE_FUEL)?;
         state.require_fuel(tx.gas_limit().min(BLOCK_GAS_LIMIT) / GAS_PER_FUEL)?;
-        let known = self
+        let cached_sender = self
             .sender_by_tx_hash
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .remove(tx.tx_hash());
-        let sender = match known {
+        let sender = match cached_sender {
             Some(sender) => sender,
             None => transaction::recover_sender(&tx)?,
         };
 
         // Gas costs nothing, whatever a wallet offers.
         let offered = transaction::to_tx_env(&tx, sender);
-        let free = TxEnv {
+        let unpriced_tx = TxEnv {
             gas_price: 0,
             gas_priority_fee: offered.gas_priority_fee.map(|_| 0),
             ..offered
         };
         let env =
             Environment { chain_id: head.chain_id, block: block.environment(), is_dry_run: false };
+        // Reset the counter, so that it holds only this transaction's gas afterwards.
         machine::take_precompile_gas();
-        let (result, changes) = state
-            .run_prepaid(|state| machine::run(WorldState { state, block: None }, &env, free))?;
+        let (result, changes) = state.run_prepaid(|state| {
+            machine::run(WorldState { state, block: None }, &env, unpriced_tx)
+        })?;
         let slots: usize = changes.values().flatten().map(|change| change.slots.len()).sum();
-        let precompiles =
+        let precompile_fuel =
             machine::take_precompile_gas().min(BLOCK_GAS_LIMIT) / PRECOMPILE_GAS_PER_FUEL;
         state.spend_fuel(
-            result.tx_gas_used() / GAS_PER_FUEL + precompiles + STORAGE_SLOT_FUEL * slots as u64,
+            result.tx_gas_used() / GAS_PER_FUEL
+                + precompile_fuel
+                + STORAGE_SLOT_FUEL * slots as u64,
         )?;
 
         let old_values =
             state.run_prepaid(|state| world::save_old_values(state, &changes, block.number))?;
-        let before = state.bytes();
+        let bytes_before = state.bytes();
         let state_root =
             state.run_prepaid(|state| world::apply(state, &changes))?.unwrap_or(block.state_root);
         let has_room =
             state.has_room(STATE_BYTES_MAX + head.history_bytes + 1, LIGHT_USER_RESERVE_BYTES);
         // Allow 32 bytes of growth even in a full state, since a nonce or balance can get longer.
-        if state.bytes() > before + 32 && !has_room {
+        if state.bytes() > bytes_before + 32 && !has_room {
             return Err(refused(
                 "the state is full: only transactions that add no account, slot or code are taken",
             ));

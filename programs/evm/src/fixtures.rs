@@ -146,6 +146,7 @@ fn run_state_case(
     let mut root = world::apply(state, &accounts)?.unwrap_or(EMPTY_ROOT_HASH);
     let env = Environment { chain_id: CHAIN_ID, block, is_dry_run: false };
     let mut logs = Vec::<Log>::new();
+    // Reset the flag, which an earlier case may have set.
     machine::take_has_called_blob_precompile();
     let ran = transaction::decode(&bytes, CHAIN_ID).and_then(|tx| {
         let tx = transaction::to_tx_env(&tx, transaction::recover_sender(&tx)?);
@@ -172,7 +173,8 @@ fn run_state_case(
     }))
 }
 
-/// Since Spurious Dragon an account with slots has a nonce, so our chains have no others.
+/// Whether an account has slots but no nonce or code. Since Spurious Dragon an account with slots
+/// has a nonce, so our chains cannot have such an account.
 fn is_impossible(account: &AccountChange) -> bool {
     account.nonce == 0
         && account.code.as_ref().is_none_or(|code| code.is_empty())

@@ -81,7 +81,8 @@ pub(crate) fn take_has_read_block() -> bool {
     HAS_READ_BLOCK.take()
 }
 
-/// Runs one of the four instructions that read such a value, and notes that.
+/// Runs an instruction that reads a block's time, number, hash or random value, and sets
+/// `HAS_READ_BLOCK`.
 fn run_block_instruction<const OPCODE: u8, H: Host>(
     context: InstructionContext<'_, H, EthInterpreter>,
 ) -> InstructionExecResult {

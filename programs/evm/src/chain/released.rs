@@ -1,4 +1,4 @@
-//! The state that release 0.2.0 has stored opens today (`tests/released/README.md`).
+//! Checks that this build opens the state that release 0.2.0 stored (`tests/released/README.md`).
 
 use std::fs;
 use std::path::Path;
