@@ -83,7 +83,7 @@ fn run_fixtures(directory: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// Runs a chain until it stops or the process is killed. Neither loses anything.
+/// Runs a chain until it stops or the process is killed. No data is lost in either case.
 fn serve(arguments: &Arguments) -> Result<(), String> {
     let Arguments { api, listen, chain: name, allow_origin, .. } = arguments;
     let config = simplelog::ConfigBuilder::new().set_time_format_rfc3339().build();
@@ -143,7 +143,7 @@ fn create_chain(new: &NewChainArguments, api: &Path) -> Result<(), String> {
     }
 
     block_on(within(NODE_TIMEOUT, node.directory(&topic))).map_err(explain_node_error)?;
-    let first = async {
+    let first_genesis = async {
         if find_call(&node, &topic, Genesis::from_call).await?.is_none() {
             wait_for_quorum(&node).await;
             // They share one record, so that no other transaction can come between them.
@@ -152,8 +152,8 @@ fn create_chain(new: &NewChainArguments, api: &Path) -> Result<(), String> {
         }
         find_call(&node, &topic, Genesis::from_call).await
     };
-    match block_on(within(NODE_TIMEOUT, first)) {
-        Ok(Some(first)) if first == ours => print_line(&format!(
+    match block_on(within(NODE_TIMEOUT, first_genesis)) {
+        Ok(Some(genesis)) if genesis == ours => print_line(&format!(
             "the chain {name} has begun with id {}, and {}\n\
              each member runs it with `hypernode-evm --chain {name} --api SOCKET`",
             ours.chain_id,
@@ -179,7 +179,8 @@ fn describe_funds(genesis: &Genesis) -> String {
     format!("with {} ether in all", format_ether(wei).trim_end_matches('0').trim_end_matches('.'))
 }
 
-/// Says why, if it has to wait. A new network takes a moment until it can take the genesis.
+/// Waits until the node has a quorum, and prints the reason once if it has none. A new network
+/// takes a moment until it can take the genesis.
 async fn wait_for_quorum(node: &Node) {
     let mut has_said_why = false;
     while let Err(error) = node.check_quorum().await {

@@ -12,7 +12,7 @@ pub(crate) const ACCOUNT_BRANCH_PREFIX: u8 = b'A';
 pub(crate) const BLOCK_PREFIX: u8 = b'b';
 /// The prefix of the rows that map a code hash to the code.
 pub(crate) const CODE_PREFIX: u8 = b'c';
-/// The key of the row that holds the chain's `Head`.
+/// The key of the row that holds the `ChainHead`.
 pub(crate) const HEAD_KEY: u8 = b'h';
 /// The prefix of the rows that map the hash of a block or a transaction to the block's number.
 pub(crate) const NUMBER_BY_HASH_PREFIX: u8 = b'n';

@@ -275,7 +275,7 @@ impl RpcServer {
             self.refresh_time(batch).await;
         }
         let answer =
-            self.read_with_quorum_if_needed(batch, move |reader| read(reader, &params)).await?;
+            self.read_with_quorum_if_needed(batch, move |view| read(view, &params)).await?;
         let mut demand = self.demand.borrow_mut();
         if method == "eth_blockNumber" || is_for_newest_block || (is_for_block && answer.is_null())
         {
@@ -300,7 +300,7 @@ impl RpcServer {
             let _turn = batch.client.read_permits.acquire().await;
             let read = Arc::clone(&read);
             batch.unsent.borrow().require_room_in_batch()?;
-            self.read(freshness, move |reader| read(reader)).await
+            self.read(freshness, move |view| read(view)).await
         };
         if !batch.catch_up_result.is_initialized() {
             let result = attempt(Freshness::Unchecked).await;

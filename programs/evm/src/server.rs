@@ -24,7 +24,8 @@ use page::RefusedExtensions;
 
 /// The most connections at once. Further clients wait until one is closed.
 const CONNECTIONS_MAX: usize = 256;
-/// How many of them may be WebSockets. These stay open, so a further one is refused.
+/// How many connections may be WebSockets. WebSockets stay open, so a further one is refused
+/// rather than made to wait.
 const WEBSOCKETS_MAX: usize = 128;
 const BODY_BYTES_MAX: usize = 1024 * 1024;
 /// How long a client may take to send the head of a request, and again for its body.

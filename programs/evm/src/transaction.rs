@@ -41,7 +41,7 @@ pub(crate) fn decode(bytes: &[u8], chain_id: u64) -> Result<TxEnvelope, Fault> {
     if tx.max_priority_fee_per_gas().is_some_and(|tip| tip > tx.max_fee_per_gas()) {
         return Err(refused("max priority fee per gas higher than max fee per gas"));
     }
-    // No call is that long, so only Ethereum's tests come here.
+    // A call cannot hold that much code, so only Ethereum's tests reach this check.
     if tx.is_create() && tx.input().len() > MAX_INITCODE_SIZE {
         return Err(refused("max initcode size exceeded"));
     }

@@ -101,9 +101,9 @@ impl Trie {
     /// Builds the node at a path without a stored branch. After one change it has at most two
     /// leaves.
     fn build_from_leaves(&self, state: &mut State<'_>, path: &[u8]) -> Result<NodeRef, Fault> {
-        let first: Vec<u8> =
+        let packed_path: Vec<u8> =
             path.chunks(2).map(|pair| pair[0] << 4 | pair.get(1).unwrap_or(&0)).collect();
-        let start = [&self.leaf_key_prefix[..], &first].concat();
+        let start = [&self.leaf_key_prefix[..], &packed_path].concat();
         let rows = state.range(&start, &[&self.leaf_key_prefix[..], &[u8::MAX; 33]].concat())?;
         let rows = rows.take(2).map(|row| {
             row.map(|(key, value)| (nibbles(&key[self.leaf_key_prefix.len()..]), value))

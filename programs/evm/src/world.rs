@@ -125,8 +125,8 @@ fn account_change(account: &revm::state::Account) -> Option<AccountChange> {
 
 /// Stores changes, and returns the new state root if any account has changed.
 ///
-/// No slots are deleted with an account: since Cancun it can only end in the transaction that has
-/// made it.
+/// No slots are deleted with an account: since Cancun, an account can be destroyed only in the
+/// transaction that has created it.
 pub(crate) fn apply(state: &mut State<'_>, changes: &Changes) -> Result<Option<B256>, Fault> {
     let mut root = None;
     for (address, change) in changes {
@@ -217,7 +217,7 @@ fn overwritten_fields(
         (Field::Balance, old.balance, change.is_none_or(|new| new.balance != old.balance)),
         (Field::CodeHash, old.code_hash.into(), change.is_none_or(|new| new.code.is_some())),
     ];
-    fields.into_iter().filter_map(|(field, value, changes)| changes.then_some((field, value)))
+    fields.into_iter().filter_map(|(field, value, is_changed)| is_changed.then_some((field, value)))
 }
 
 fn old_value_key(row: &[u8], number: u64) -> Vec<u8> {

@@ -121,9 +121,10 @@ fn run_call<const OPCODE: u8, DB: Database>(step: Step<'_, DB>) -> InstructionEx
     }
 
     // Nothing is read unless the gas pays for the memory of the input and the output.
-    let first = if has_value { 3 } else { 2 };
-    let input = (interpreter.stack.peek(first)?, interpreter.stack.peek(first + 1)?);
-    let output = (interpreter.stack.peek(first + 2)?, interpreter.stack.peek(first + 3)?);
+    let input_index = if has_value { 3 } else { 2 };
+    let input = (interpreter.stack.peek(input_index)?, interpreter.stack.peek(input_index + 1)?);
+    let output =
+        (interpreter.stack.peek(input_index + 2)?, interpreter.stack.peek(input_index + 3)?);
     for (offset, length) in [input, output] {
         resize_memory(interpreter, host.gas_params(), offset, length)?;
     }
@@ -145,7 +146,8 @@ fn run_call<const OPCODE: u8, DB: Database>(step: Step<'_, DB>) -> InstructionEx
     result
 }
 
-/// Loads what an instruction of `contract` names. If that was cold, it stays cold.
+/// Loads the slot or account that an instruction of `contract` names. The load does not warm it, so
+/// the instruction still pays for a cold access.
 fn preload<DB: Database>(
     host: &mut MainnetContext<DB>,
     opcode: u8,

@@ -136,13 +136,13 @@ impl AccountOverride {
     fn parse(request: &Value) -> Result<AccountOverride, RpcError> {
         let known = ["nonce", "balance", "code", "state", "stateDiff"];
         let fields = Fields::new(request, "a state override", &known)?;
-        let all = fields.at("state");
-        let some = fields.at("stateDiff");
-        if !all.is_null() && !some.is_null() {
+        let state = fields.at("state");
+        let state_diff = fields.at("stateDiff");
+        if !state.is_null() && !state_diff.is_null() {
             return Err(invalid_params_error("an override has both \"state\" and \"stateDiff\""));
         }
         let mut slots = BTreeMap::new();
-        for listed in [all, some].into_iter().filter(|listed| !listed.is_null()) {
+        for listed in [state, state_diff].into_iter().filter(|listed| !listed.is_null()) {
             for (slot, value) in params::parse_object(listed, "the slots of an override")? {
                 let slot = params::parse(&slot.as_str().into(), "a slot")?;
                 slots.insert(slot, params::parse(value, "a slot's value")?);
@@ -154,7 +154,7 @@ impl AccountOverride {
             balance: fields.optional("balance")?,
             code: code.map(|code| (keccak256(&code), Bytecode::new_legacy(code))),
             slots,
-            replaces_storage: !all.is_null(),
+            replaces_storage: !state.is_null(),
         })
     }
 }

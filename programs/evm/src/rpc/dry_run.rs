@@ -26,8 +26,8 @@ const GAS_TOLERANCE_DIVISOR: u64 = 64;
 /// Other blocks in which a transaction may land, as seconds and blocks after the next one. A
 /// block's time can be a little behind our clock.
 const NEARBY_BLOCKS: [(i64, u64); 5] = [(-1, 0), (1, 0), (2, 1), (15, 8), (60, 64)];
-/// The margin for a transaction that looks at its block is this much, which fills one more storage
-/// slot, and a tenth of its gas. Unused gas costs nobody anything.
+/// A transaction that reads its block's properties gets a margin: this much gas, which fills one
+/// more storage slot, plus a tenth of its estimate. Unused gas costs nobody anything.
 const MARGIN_GAS: u64 = 22_100;
 const MARGIN_DIVISOR: u64 = 10;
 /// An access list changes the gas that is left, which can change what a transaction touches. So it
@@ -43,17 +43,18 @@ struct DryRun<'a, 'b> {
 }
 
 /// Answers `eth_call` with the output that a transaction would return.
-pub(crate) fn call(reader: &ChainView<'_, '_>, params: &Params) -> RpcResult {
-    let trial = DryRun::new(reader, params, false)?;
+pub(crate) fn call(view: &ChainView<'_, '_>, params: &Params) -> RpcResult {
+    let trial = DryRun::new(view, params, false)?;
     let (result, _) = trial.run(trial.tx.gas_limit)?;
     let output = require_success(result)?.into_output().unwrap_or_default();
     Ok(hex(output))
 }
 
 /// Answers `eth_estimateGas` with a gas limit that is still enough a moment later.
-pub(crate) fn estimate_gas(reader: &ChainView<'_, '_>, params: &Params) -> RpcResult {
-    let mut trial = DryRun::new(reader, params, true)?;
+pub(crate) fn estimate_gas(view: &ChainView<'_, '_>, params: &Params) -> RpcResult {
+    let mut trial = DryRun::new(view, params, true)?;
     let limit = trial.tx.gas_limit;
+    // Reset the flag, which an earlier dry run may have set.
     machine::take_has_read_block();
     let used = match trial.run(limit)?.0 {
         ExecutionResult::Halt { reason: HaltReason::OutOfGas(_), .. } => {
@@ -67,9 +68,9 @@ pub(crate) fn estimate_gas(reader: &ChainView<'_, '_>, params: &Params) -> RpcRe
         return Ok(quantity(gas));
     }
     // Many contracts do extra work in the first transaction of each second or block.
-    let next = trial.env.block.clone();
+    let base_block = trial.env.block.clone();
     for (seconds, blocks) in NEARBY_BLOCKS {
-        trial.env.block = shift_block(&next, seconds, blocks);
+        trial.env.block = shift_block(&base_block, seconds, blocks);
         if !trial.succeeds(gas)? && trial.succeeds(limit)? {
             gas = trial.search_gas_limit(gas + 1)?;
         }
@@ -78,8 +79,8 @@ pub(crate) fn estimate_gas(reader: &ChainView<'_, '_>, params: &Params) -> RpcRe
 }
 
 /// Answers `eth_createAccessList`. As in geth, a transaction that fails gets its list, too.
-pub(crate) fn create_access_list(reader: &ChainView<'_, '_>, params: &Params) -> RpcResult {
-    let mut trial = DryRun::new(reader, params, true)?;
+pub(crate) fn create_access_list(view: &ChainView<'_, '_>, params: &Params) -> RpcResult {
+    let mut trial = DryRun::new(view, params, true)?;
     let (mut result, mut touched) = trial.run(trial.tx.gas_limit)?;
     for _ in 0..ACCESS_LIST_ROUNDS_MAX {
         let list = trial.list_accesses(&touched);
@@ -100,16 +101,12 @@ pub(crate) fn create_access_list(reader: &ChainView<'_, '_>, params: &Params) ->
 impl<'a, 'b> DryRun<'a, 'b> {
     /// If `params` names a block by number or hash, the transaction runs in that block, or with
     /// `runs_after` in one that follows it.
-    fn new(
-        reader: &ChainView<'a, 'b>,
-        params: &Params,
-        runs_after: bool,
-    ) -> Result<Self, RpcError> {
-        let chain_id = reader.head()?.chain_id;
+    fn new(view: &ChainView<'a, 'b>, params: &Params, runs_after: bool) -> Result<Self, RpcError> {
+        let chain_id = view.head()?.chain_id;
         let mut tx = unsigned::parse_transaction(params.at(0), chain_id)?;
         let name = params.optional(1)?.unwrap_or_default();
         let overrides = Overrides::parse(params.at(2))?;
-        let (mut accounts, mut block) = reader.accounts(name)?;
+        let (mut accounts, mut block) = view.accounts(name)?;
         accounts.overrides = overrides;
         if runs_after || name == BlockName::Latest {
             block = block.child(hypernode_runner::now_ms() / 1000);
@@ -137,14 +134,14 @@ impl<'a, 'b> DryRun<'a, 'b> {
     fn search_gas_limit(&self, at_least: u64) -> Result<u64, Fault> {
         let mut too_little = at_least - 1;
         let mut enough = self.tx.gas_limit;
-        let mut next = at_least;
+        let mut guess = at_least;
         while enough - too_little > 1 + enough / GAS_TOLERANCE_DIVISOR {
-            if self.succeeds(next)? {
-                enough = next;
+            if self.succeeds(guess)? {
+                enough = guess;
             } else {
-                too_little = next;
+                too_little = guess;
             }
-            next = too_little.midpoint(enough).min(too_little + too_little / 4);
+            guess = too_little.midpoint(enough).min(too_little + too_little / 4);
         }
         Ok(enough)
     }

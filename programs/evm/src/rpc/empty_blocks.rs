@@ -19,7 +19,8 @@ use crate::chain::empty_block_call;
 const TICK: Duration = Duration::from_secs(1);
 /// How many blocks a transaction gets after its own.
 const CONFIRMATIONS: u64 = 64;
-/// It gets up to this many if its client asks for it again at each block, as ethers does.
+/// A transaction gets up to this many blocks if its client looks it up again at each block, as
+/// ethers does.
 const RENEWED_CONFIRMATIONS_MAX: u64 = 1_024;
 /// A client counts as waiting when it has polled in this many ticks since the last transaction.
 /// Most tools ask once or twice for other reasons.
@@ -32,7 +33,7 @@ const QUIET_TICKS_MIN: u32 = 2;
 const INTEREST_TICKS: u32 = 600;
 /// A client that fetches the newest block gets a new one if it is older than this.
 const BLOCK_AGE_SECONDS_MAX: u64 = 30;
-/// A dashboard fetches it all day, and gets a new one only this often.
+/// The shortest time between two such new blocks, since a dashboard fetches the newest all day.
 const REFRESH_GAP_SECONDS_MIN: u64 = 60;
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 

@@ -38,22 +38,22 @@ pub(crate) enum FeedKind {
 
 impl Feed {
     /// A feed that begins after the newest block that this member has.
-    pub(crate) fn new(kind: FeedKind, reader: &ChainView<'_, '_>) -> Result<Feed, RpcError> {
+    pub(crate) fn new(kind: FeedKind, view: &ChainView<'_, '_>) -> Result<Feed, RpcError> {
         if let FeedKind::Logs(filter) = &kind {
-            filter.bounds(reader)?;
+            filter.bounds(view)?;
         }
-        Ok(Feed { kind, next_block: reader.head()?.newest + 1 })
+        Ok(Feed { kind, next_block: view.head()?.newest + 1 })
     }
 
     /// Returns the next items, about `items_max` at most, and the block at which the rest begins.
     pub(crate) fn read(
         &self,
-        reader: &ChainView<'_, '_>,
+        view: &ChainView<'_, '_>,
         items_max: usize,
     ) -> Result<(Vec<Value>, u64), RpcError> {
-        let head = reader.head()?;
+        let head = view.head()?;
         let (bounds, items_max) = match &self.kind {
-            FeedKind::Logs(filter) => (filter.bounds(reader)?, items_max),
+            FeedKind::Logs(filter) => (filter.bounds(view)?, items_max),
             FeedKind::BlockHashes | FeedKind::Transactions { is_full: false } => {
                 (0..=u64::MAX, items_max)
             }
@@ -65,7 +65,7 @@ impl Feed {
         if !numbers.is_empty() && *numbers.start() < head.oldest {
             return Err(pruned_error(&head));
         }
-        let page = Page::read(reader, numbers, items_max, |block| self.render(block))?;
+        let page = Page::read(view, numbers, items_max, |block| self.render(block))?;
         Ok((page.items, page.cut_at.unwrap_or(head.newest + 1)))
     }
 

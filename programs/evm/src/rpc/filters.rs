@@ -67,7 +67,7 @@ impl RpcServer {
         };
         self.catch_up(batch).await?;
         let feed =
-            self.read(Freshness::CaughtUp, move |reader| Feed::new(kind.clone(), reader)).await?;
+            self.read(Freshness::CaughtUp, move |view| Feed::new(kind.clone(), view)).await?;
         let id = self.new_id();
         self.filters.borrow_mut().insert(id, feed);
         Ok(quantity(id))
@@ -81,7 +81,7 @@ impl RpcServer {
                 "filter not found: this one is not for logs",
             ));
         };
-        self.read_with_quorum_if_needed(batch, move |reader| filter.find_all(reader)).await
+        self.read_with_quorum_if_needed(batch, move |view| filter.find_all(view)).await
     }
 
     /// Returns what is new since the last poll. What does not fit comes with the next poll.
@@ -96,14 +96,14 @@ impl RpcServer {
             batch.unsent.borrow().require_room()?;
             let feed = self.filters.borrow_mut().touch(id)?.clone();
             let from = feed.next_block;
-            let (items, next) = self
-                .read(Freshness::CaughtUp, move |reader| feed.read(reader, ITEMS_PER_ANSWER_MAX))
+            let (items, next_block) = self
+                .read(Freshness::CaughtUp, move |view| feed.read(view, ITEMS_PER_ANSWER_MAX))
                 .await?;
             let mut filters = self.filters.borrow_mut();
             let feed = filters.touch(id)?;
-            // Otherwise another poll has returned these items meanwhile.
+            // If the feed has moved, another poll has returned these items meanwhile.
             if feed.next_block == from {
-                feed.next_block = next;
+                feed.next_block = next_block;
                 return Ok(items.into());
             }
         }

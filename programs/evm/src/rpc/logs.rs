@@ -67,10 +67,10 @@ impl LogFilter {
     }
 
     /// Returns all matching logs in the filter's range, or an error that names a range which works.
-    pub(crate) fn find_all(&self, reader: &ChainView<'_, '_>) -> RpcResult {
-        let from = reader.number(self.from_block)?;
-        let to = reader.number(self.to_block)?;
-        let head = reader.head()?;
+    pub(crate) fn find_all(&self, view: &ChainView<'_, '_>) -> RpcResult {
+        let from = view.number(self.from_block)?;
+        let to = view.number(self.to_block)?;
+        let head = view.head()?;
         require_in_order(from, to)?;
         if to > head.newest {
             return Err(invalid_params_error(format_args!(
@@ -82,8 +82,7 @@ impl LogFilter {
         if from.max(1) < head.oldest {
             return Err(pruned_error(&head));
         }
-        let page =
-            Page::read(reader, from..=to, ITEMS_PER_ANSWER_MAX, |block| self.find_in(block))?;
+        let page = Page::read(view, from..=to, ITEMS_PER_ANSWER_MAX, |block| self.find_in(block))?;
         let Some(cut_at) = page.cut_at else { return Ok(page.items.into()) };
         let last = cut_at - 1;
         // Libraries and indexers know these words and this data from Infura.
@@ -97,12 +96,9 @@ impl LogFilter {
     }
 
     /// The blocks in which new logs count. A tag such as `latest` sets no bound.
-    pub(crate) fn bounds(
-        &self,
-        reader: &ChainView<'_, '_>,
-    ) -> Result<RangeInclusive<u64>, RpcError> {
-        let first = resolve_bound(reader, self.from_block)?.unwrap_or(0);
-        let last = resolve_bound(reader, self.to_block)?.unwrap_or(u64::MAX);
+    pub(crate) fn bounds(&self, view: &ChainView<'_, '_>) -> Result<RangeInclusive<u64>, RpcError> {
+        let first = resolve_bound(view, self.from_block)?.unwrap_or(0);
+        let last = resolve_bound(view, self.to_block)?.unwrap_or(u64::MAX);
         Ok(first..=last)
     }
 
@@ -126,7 +122,7 @@ impl Page {
     /// Collects what `find` gives for each block. The first block that gives something is taken
     /// however large it is, so a client can always get past it. Its gas limit bounds its size.
     pub(crate) fn read(
-        reader: &ChainView<'_, '_>,
+        view: &ChainView<'_, '_>,
         numbers: RangeInclusive<u64>,
         items_max: usize,
         find: impl Fn(&Block) -> Vec<Value>,
@@ -134,7 +130,7 @@ impl Page {
         let mut items = Vec::new();
         let mut bytes = 0;
         for number in numbers {
-            let found = blocks::block(reader.state, number)?.as_ref().map_or(Vec::new(), &find);
+            let found = blocks::block(view.state, number)?.as_ref().map_or(Vec::new(), &find);
             bytes += found.iter().map(data_bytes).sum::<usize>();
             let is_full =
                 items.len() + found.len() > items_max || bytes > DATA_BYTES_PER_ANSWER_MAX;
@@ -148,11 +144,11 @@ impl Page {
 }
 
 /// The number at which a filter ends, or `None` if that end is open.
-fn resolve_bound(reader: &ChainView<'_, '_>, name: BlockName) -> Result<Option<u64>, RpcError> {
+fn resolve_bound(view: &ChainView<'_, '_>, name: BlockName) -> Result<Option<u64>, RpcError> {
     match name {
         BlockName::Latest | BlockName::Finalized => Ok(None),
         BlockName::Number(number) => Ok(Some(number)),
-        BlockName::Earliest | BlockName::Hash(_) => reader.number(name).map(Some),
+        BlockName::Earliest | BlockName::Hash(_) => view.number(name).map(Some),
     }
 }
 

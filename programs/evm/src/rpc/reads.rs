@@ -21,53 +21,53 @@ pub(crate) type ReadMethod = fn(&ChainView<'_, '_>, &Params) -> RpcResult;
 /// Looks up a read-only method by its JSON-RPC name. Returns how many parameters it takes, too.
 pub(crate) fn find_method(name: &str) -> Option<(usize, ReadMethod)> {
     Some(match name {
-        "eth_chainId" => (0, |reader, _| Ok(quantity(reader.head()?.chain_id))),
-        "net_version" => (0, |reader, _| Ok(reader.head()?.chain_id.to_string().into())),
-        "eth_blockNumber" => (0, |reader, _| reader.number(BlockName::Latest).map(quantity)),
+        "eth_chainId" => (0, |view, _| Ok(quantity(view.head()?.chain_id))),
+        "net_version" => (0, |view, _| Ok(view.head()?.chain_id.to_string().into())),
+        "eth_blockNumber" => (0, |view, _| view.number(BlockName::Latest).map(quantity)),
         "eth_feeHistory" => (3, fee_history),
-        "eth_getBalance" => (2, |reader, params| {
+        "eth_getBalance" => (2, |view, params| {
             let address = params.required(0)?;
-            Ok(quantity(accounts(reader, params, 1)?.info(address)?.balance))
+            Ok(quantity(accounts(view, params, 1)?.info(address)?.balance))
         }),
-        "eth_getTransactionCount" => (2, |reader, params| {
+        "eth_getTransactionCount" => (2, |view, params| {
             let address = params.required(0)?;
-            Ok(quantity(accounts(reader, params, 1)?.info(address)?.nonce))
+            Ok(quantity(accounts(view, params, 1)?.info(address)?.nonce))
         }),
-        "eth_getCode" => (2, |reader, params| {
+        "eth_getCode" => (2, |view, params| {
             let address = params.required(0)?;
-            Ok(hex(accounts(reader, params, 1)?.code(address)?))
+            Ok(hex(accounts(view, params, 1)?.code(address)?))
         }),
-        "eth_getStorageAt" => (3, |reader, params| {
+        "eth_getStorageAt" => (3, |view, params| {
             let address = params.required(0)?;
             let slot = params.required(1)?;
-            Ok(hex(B256::from(accounts(reader, params, 2)?.slot(address, slot)?)))
+            Ok(hex(B256::from(accounts(view, params, 2)?.slot(address, slot)?)))
         }),
         "eth_call" => (4, dry_run::call),
         "eth_estimateGas" => (4, dry_run::estimate_gas),
         "eth_createAccessList" => (3, dry_run::create_access_list),
-        "eth_getLogs" => (1, |reader, params| LogFilter::parse(params.at(0))?.find_all(reader)),
-        "eth_getBlockByNumber" => (2, |reader, params| block(reader, by_number(params)?, params)),
-        "eth_getBlockByHash" => (2, |reader, params| block(reader, by_hash(params)?, params)),
+        "eth_getLogs" => (1, |view, params| LogFilter::parse(params.at(0))?.find_all(view)),
+        "eth_getBlockByNumber" => (2, |view, params| block(view, by_number(params)?, params)),
+        "eth_getBlockByHash" => (2, |view, params| block(view, by_hash(params)?, params)),
         "eth_getBlockTransactionCountByNumber" => {
-            (1, |reader, params| render_block(reader, by_number(params)?, transaction_count))
+            (1, |view, params| render_block(view, by_number(params)?, transaction_count))
         }
         "eth_getBlockTransactionCountByHash" => {
-            (1, |reader, params| render_block(reader, by_hash(params)?, transaction_count))
+            (1, |view, params| render_block(view, by_hash(params)?, transaction_count))
         }
         "eth_getBlockReceipts" => {
-            (1, |reader, params| render_block(reader, params.required(0)?, receipts))
+            (1, |view, params| render_block(view, params.required(0)?, receipts))
         }
         "eth_getTransactionByBlockNumberAndIndex" => {
-            (2, |reader, params| transaction_at_index(reader, by_number(params)?, params))
+            (2, |view, params| transaction_at_index(view, by_number(params)?, params))
         }
         "eth_getTransactionByBlockHashAndIndex" => {
-            (2, |reader, params| transaction_at_index(reader, by_hash(params)?, params))
+            (2, |view, params| transaction_at_index(view, by_hash(params)?, params))
         }
         "eth_getTransactionByHash" => {
-            (1, |reader, params| render_transaction(reader, params, render::transaction))
+            (1, |view, params| render_transaction(view, params, render::transaction))
         }
         "eth_getTransactionReceipt" => {
-            (1, |reader, params| render_transaction(reader, params, render::receipt))
+            (1, |view, params| render_transaction(view, params, render::receipt))
         }
         _ => return None,
     })
@@ -75,11 +75,11 @@ pub(crate) fn find_method(name: &str) -> Option<(usize, ReadMethod)> {
 
 /// The accounts at the block that the parameter at `index` names, or at the newest.
 fn accounts<'a, 'b>(
-    reader: &ChainView<'a, 'b>,
+    view: &ChainView<'a, 'b>,
     params: &Params,
     index: usize,
 ) -> Result<Accounts<'a, 'b>, RpcError> {
-    Ok(reader.accounts(params.optional(index)?.unwrap_or_default())?.0)
+    Ok(view.accounts(params.optional(index)?.unwrap_or_default())?.0)
 }
 
 fn by_number(params: &Params) -> Result<BlockName, RpcError> {
@@ -90,9 +90,9 @@ fn by_hash(params: &Params) -> Result<BlockName, RpcError> {
     params.required(0).map(BlockName::Hash)
 }
 
-fn block(reader: &ChainView<'_, '_>, name: BlockName, params: &Params) -> RpcResult {
+fn block(view: &ChainView<'_, '_>, name: BlockName, params: &Params) -> RpcResult {
     let is_full = params.optional(1)?.unwrap_or(false);
-    render_block(reader, name, |block| render::block(block, is_full))
+    render_block(view, name, |block| render::block(block, is_full))
 }
 
 fn transaction_count(block: &Block) -> Value {
@@ -107,33 +107,33 @@ fn receipts(block: &Block) -> Value {
     }
 }
 
-fn transaction_at_index(reader: &ChainView<'_, '_>, name: BlockName, params: &Params) -> RpcResult {
+fn transaction_at_index(view: &ChainView<'_, '_>, name: BlockName, params: &Params) -> RpcResult {
     let is_first = params.required::<U256>(1)?.is_zero();
     render_block(
-        reader,
+        view,
         name,
         |block| if is_first { render::transaction(block) } else { Value::Null },
     )
 }
 
 fn render_block(
-    reader: &ChainView<'_, '_>,
+    view: &ChainView<'_, '_>,
     name: BlockName,
     show: impl Fn(&Block) -> Value,
 ) -> RpcResult {
-    Ok(reader.block(name)?.as_ref().map_or(Value::Null, show))
+    Ok(view.block(name)?.as_ref().map_or(Value::Null, show))
 }
 
 fn render_transaction(
-    reader: &ChainView<'_, '_>,
+    view: &ChainView<'_, '_>,
     params: &Params,
     show: fn(&Block) -> Value,
 ) -> RpcResult {
-    Ok(reader.block_of_transaction(&params.required(0)?)?.as_ref().map_or(Value::Null, show))
+    Ok(view.block_of_transaction(&params.required(0)?)?.as_ref().map_or(Value::Null, show))
 }
 
 /// Answers `eth_feeHistory`. Its specification allows fewer blocks than were asked for.
-fn fee_history(reader: &ChainView<'_, '_>, params: &Params) -> RpcResult {
+fn fee_history(view: &ChainView<'_, '_>, params: &Params) -> RpcResult {
     // geth takes this one number in decimal, too.
     let decimal = params.at(0).as_str().and_then(|text| text.parse::<u64>().ok());
     let count: u64 = match decimal {
@@ -142,8 +142,8 @@ fn fee_history(reader: &ChainView<'_, '_>, params: &Params) -> RpcResult {
     };
     let count = count.min(FEE_HISTORY_BLOCKS_MAX);
     let percentiles = count_percentiles(params.at(2))?;
-    let last = reader.number(params.required::<NumberOrTag>(1)?.0)?;
-    let head = reader.head()?;
+    let last = view.number(params.required::<NumberOrTag>(1)?.0)?;
+    let head = view.head()?;
     if last > head.newest {
         let newest = head.newest;
         return Err(invalid_params_error(format_args!("request beyond head block {newest:#x}")));
@@ -155,7 +155,7 @@ fn fee_history(reader: &ChainView<'_, '_>, params: &Params) -> RpcResult {
     let first = (last + 1).saturating_sub(count).max(head.oldest);
     let mut ratios = Vec::new();
     for number in first..=last {
-        let gas_used = blocks::block(reader.state, number)?.map_or(0, |block| block.gas_used);
+        let gas_used = blocks::block(view.state, number)?.map_or(0, |block| block.gas_used);
         ratios.push(gas_used as f64 / BLOCK_GAS_LIMIT as f64);
     }
     let blocks = ratios.len();

@@ -44,9 +44,9 @@ struct NonceWaitGuard<'a>(&'a RpcServer, (Address, u64));
 impl<'a> InFlightTxGuard<'a> {
     fn new(rpc: &'a RpcServer, sender: Address, nonce: u64) -> InFlightTxGuard<'a> {
         let PendingNonces { in_flight, awaiting_previous_nonce } = &mut *rpc.nonces.borrow_mut();
-        let (count, next) = in_flight.entry(sender).or_default();
+        let (count, after_highest) = in_flight.entry(sender).or_default();
         *count += 1;
-        *next = (nonce + 1).max(*next);
+        *after_highest = (nonce + 1).max(*after_highest);
         // The woken task runs after this one, which has queued its call by then.
         if let Some(wake) = awaiting_previous_nonce.get(&(sender, nonce + 1)) {
             let _ = wake.try_send(());
@@ -58,9 +58,9 @@ impl<'a> InFlightTxGuard<'a> {
 impl Drop for InFlightTxGuard<'_> {
     fn drop(&mut self) {
         let in_flight = &mut self.0.nonces.borrow_mut().in_flight;
-        let (count, next) = in_flight.remove(&self.1).unwrap_or_default();
+        let (count, after_highest) = in_flight.remove(&self.1).unwrap_or_default();
         if count > 1 {
-            in_flight.insert(self.1, (count - 1, next));
+            in_flight.insert(self.1, (count - 1, after_highest));
         }
     }
 }
@@ -82,26 +82,25 @@ impl RpcServer {
             return Err(Error::TooLong.into());
         }
         // A transaction that is invalid in any state is refused here, where it costs no fuel.
-        let chain_id = self
-            .read(Freshness::Unchecked, |reader| Ok(blocks::head(reader.state)?.chain_id))
-            .await?;
+        let chain_id =
+            self.read(Freshness::Unchecked, |view| Ok(blocks::head(view.state)?.chain_id)).await?;
         let tx = transaction::decode(&bytes, chain_id)?;
         let hash = *tx.tx_hash();
         let sender = transaction::recover_sender(&tx)?;
         let nonce = tx.nonce();
 
-        if let Some(mut next) = self.wait_for_turn(sender, nonce).await? {
-            if nonce > next {
+        if let Some(mut expected) = self.wait_for_turn(sender, nonce).await? {
+            if nonce > expected {
                 // The missing transactions may be final elsewhere, or held up for lack of a quorum.
                 self.catch_up(batch).await?;
-                next = self.read_next_nonce(sender).await?;
+                expected = self.read_next_nonce(sender).await?;
             }
-            if nonce != next {
+            if nonce != expected {
                 if self.is_final(hash).await? {
                     return Ok(hash);
                 }
-                let side = if nonce < next { "low" } else { "high" };
-                let why = format!("nonce too {side}: next nonce {next}, tx nonce {nonce}");
+                let side = if nonce < expected { "low" } else { "high" };
+                let why = format!("nonce too {side}: next nonce {expected}, tx nonce {nonce}");
                 return Err(RpcError::new(Code::Rejected, why));
             }
         }
@@ -124,10 +123,8 @@ impl RpcServer {
     }
 
     async fn is_final(&self, hash: B256) -> Result<bool, RpcError> {
-        self.read(Freshness::Unchecked, move |reader| {
-            Ok(blocks::find(reader.state, &hash)?.is_some())
-        })
-        .await
+        self.read(Freshness::Unchecked, move |view| Ok(blocks::find(view.state, &hash)?.is_some()))
+            .await
     }
 
     /// Writes a transaction, and again if it overtook an earlier one that had to wait for fuel.
@@ -142,15 +139,16 @@ impl RpcServer {
             if !matches!(&result, Err(Error::Refused(why)) if why.starts_with(b"nonce too high")) {
                 return result;
             }
-            // Only the next few are resent. Resending all at each step would take quadratic time.
+            // Only transactions close to the sender's next nonce are resent. Resending all of them
+            // whenever that nonce moves would take quadratic time.
             let mut known = self.space.read(move |state| next_nonce(state, sender)).await?;
             while known < nonce {
                 let moved = self.space.wait_for(move |state| {
                     let next = next_nonce(state, sender)?;
                     Ok((next != known).then_some(next))
                 });
-                let Ok(now) = within(FUEL_RETRY_WAIT, moved).await else { return result };
-                known = now;
+                let Ok(new_nonce) = within(FUEL_RETRY_WAIT, moved).await else { return result };
+                known = new_nonce;
                 if nonce < known + RESEND_NONCE_WINDOW {
                     break;
                 }
@@ -158,35 +156,35 @@ impl RpcServer {
         }
     }
 
-    /// Waits until `nonce` can be sent. If it is too low or stays too high, returns the expected
-    /// one.
+    /// Waits until `nonce` can be sent, and then returns `None`. If `nonce` is too low or stays too
+    /// high, returns the nonce that the chain expects.
     async fn wait_for_turn(&self, sender: Address, nonce: u64) -> Result<Option<u64>, RpcError> {
         let (wake, woken) = channel::bounded(1);
-        let mut next = 0;
+        let mut expected = 0;
         self.nonces.borrow_mut().awaiting_previous_nonce.insert((sender, nonce), wake.clone());
         let _waiting = NonceWaitGuard(self, (sender, nonce));
         for turn in 0..NONCE_WAITS_MAX {
-            next = self.read_next_nonce(sender).await?;
-            let known = self
+            expected = self.read_next_nonce(sender).await?;
+            let highest_sendable = self
                 .nonces
                 .borrow()
                 .in_flight
                 .get(&sender)
-                .map_or(next, |&(_, after_in_flight)| after_in_flight.max(next));
+                .map_or(expected, |&(_, after_in_flight)| after_in_flight.max(expected));
             // The previous nonce may come through another member, so we also poll the state.
             let timeout = async {
                 Timer::after(FIRST_NONCE_WAIT * (1 << turn)).await;
                 false
             };
-            if nonce <= known || async { woken.recv().await.is_ok() }.or(timeout).await {
-                return Ok((nonce < next).then_some(next));
+            if nonce <= highest_sendable || async { woken.recv().await.is_ok() }.or(timeout).await {
+                return Ok((nonce < expected).then_some(expected));
             }
         }
-        Ok(Some(next))
+        Ok(Some(expected))
     }
 
     async fn read_next_nonce(&self, sender: Address) -> Result<u64, RpcError> {
-        self.read(Freshness::Unchecked, move |reader| Ok(next_nonce(reader.state, sender)?)).await
+        self.read(Freshness::Unchecked, move |view| Ok(next_nonce(view.state, sender)?)).await
     }
 }
 

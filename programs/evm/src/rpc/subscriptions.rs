@@ -137,11 +137,11 @@ impl Subscriptions {
         let mut part = PendingAnswer::new(&rpc.unsent_bytes);
         part.require_room()?;
         // The chain's own blocks are all that a feed reads, so it needs no quorum.
-        let (items, next) = rpc
-            .read(Freshness::Unchecked, move |reader| feed.read(reader, NOTIFICATIONS_PER_PART_MAX))
+        let (items, next_block) = rpc
+            .read(Freshness::Unchecked, move |view| feed.read(view, NOTIFICATIONS_PER_PART_MAX))
             .await?;
         if let Some(subscription) = self.by_id.borrow_mut().get_mut(&id) {
-            subscription.feed.next_block = next;
+            subscription.feed.next_block = next_block;
         }
         for item in items {
             let params = json!({ "subscription": quantity(id), "result": item });
@@ -175,11 +175,11 @@ impl RpcServer {
             }
         };
         // Without a quorum the feed begins after our own newest block, and waits for the next.
-        let feed = self.read_with_quorum_if_needed(batch, move |reader| {
-            if reader.freshness == Freshness::Unchecked {
-                reader.require_caught_up()?;
+        let feed = self.read_with_quorum_if_needed(batch, move |view| {
+            if view.freshness == Freshness::Unchecked {
+                view.require_caught_up()?;
             }
-            Feed::new(kind.clone(), reader)
+            Feed::new(kind.clone(), view)
         });
         let feed = feed.await?;
 

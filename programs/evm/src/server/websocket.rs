@@ -23,8 +23,9 @@ use smol::{LocalExecutor, Timer, io};
 use super::{BODY_BYTES_MAX, text_response};
 use crate::rpc::{Client, RpcServer, Subscriptions};
 
-/// A request holds one permit for each this many of its bytes until it is answered, and a
-/// connection has enough for its longest request. While it has none, we read nothing more from it.
+/// Until it is answered, a request holds one permit for every `BYTES_PER_PERMIT` of its length. A
+/// connection has enough permits for the longest request. While they are used up, we read nothing
+/// more from it.
 const BYTES_PER_PERMIT: usize = 4 * 1024;
 /// A long message is sent in frames of this size, since the library's buffer never shrinks.
 const FRAME_BYTES_MAX: usize = 64 * 1024;
@@ -35,7 +36,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 const PING_INTERVAL: Duration = Duration::from_secs(30);
 /// How long a client has to take the reason why we close its connection.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
-/// The protocol's limit for that reason.
+/// The longest reason that the protocol allows in a close frame.
 const REASON_BYTES_MAX: usize = 123;
 
 /// The sending half of a connection. Its tasks take turns, a whole message at a time.
