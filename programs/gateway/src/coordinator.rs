@@ -46,15 +46,12 @@ impl CoordinatorClient<'_> {
             success: vec![put_op(&key, String::new()), read.clone()],
             failure: vec![read],
         };
-        let found = self
-            .run_txn(txn)
-            .await?
-            .responses
-            .pop()
-            .and_then(|response| response.response_range?.kvs.pop());
-        found
-            .map(|kv| kv.create_revision.unsigned_abs())
-            .ok_or_else(|| Error::Unavailable("the coordinator gives no range".to_owned()))
+        let mut done = self.run_txn(txn).await?;
+        let found = done.responses.pop().and_then(|response| response.response_range?.kvs.pop());
+        let Some(kv) = found else {
+            return Err(Error::Unavailable("the coordinator gives no range".to_owned()));
+        };
+        Ok(kv.create_revision.unsigned_abs())
     }
 
     /// Publishes an epoch, unless a later one is there.
@@ -73,9 +70,9 @@ impl CoordinatorClient<'_> {
             value: height.into_bytes(),
             ..Compare::default()
         };
-        let later =
+        let replace_older =
             TxnRequest { compare: vec![is_older], success: success.clone(), failure: Vec::new() };
-        let failure = vec![RequestOp { request_txn: Some(later), ..RequestOp::default() }];
+        let failure = vec![RequestOp { request_txn: Some(replace_older), ..RequestOp::default() }];
         self.run_txn(TxnRequest { compare: vec![absent_key_condition(&key)], success, failure })
             .await
             .map(drop)

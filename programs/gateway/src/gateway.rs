@@ -74,13 +74,13 @@ pub struct Ticket {
 impl Gateway {
     /// Opens the journal, and resumes sending its calls. No member needs to be reachable yet.
     pub fn open(options: Options) -> Result<Gateway, Error> {
-        Gateway::start(options, false)
+        Gateway::start(options, /* is_journal_trusted */ false)
     }
 
     /// Like [`Gateway::open`], but takes back the numbers that a member has used before the range
     /// had a key. If the directory is a backup, writes may run twice.
     pub fn open_and_reclaim_range(options: Options) -> Result<Gateway, Error> {
-        Gateway::start(options, true)
+        Gateway::start(options, /* is_journal_trusted */ true)
     }
 
     #[allow(clippy::disallowed_methods, reason = "its disk must not hold up the caller")]
@@ -102,17 +102,17 @@ impl Gateway {
         let (alive, thread_exit_signal) = channel::bounded::<()>(1);
         let etcd = (!coordinator.is_empty()).then(|| FailoverServers::new(coordinator, 0));
 
-        let asked = Arc::clone(&nodes);
-        let why = Arc::clone(&stop_reason);
+        let thread_nodes = Arc::clone(&nodes);
+        let thread_stop_reason = Arc::clone(&stop_reason);
         let thread = Builder::new().name("gateway".to_owned()).spawn(move || {
-            let work = Worker::new(journal, &asked, etcd);
-            if let Err(fault) = smol::block_on(work.run(&queue, is_journal_trusted)) {
-                why.get_or_init(|| fault.into());
+            let worker = Worker::new(journal, &thread_nodes, etcd);
+            if let Err(fault) = smol::block_on(worker.run(&queue, is_journal_trusted)) {
+                thread_stop_reason.get_or_init(|| fault.into());
             }
             queue.close();
             // Queued submissions hold reply senders. Dropping them wakes their callers.
             while queue.try_recv().is_ok() {}
-            drop((work, alive));
+            drop((worker, alive));
         });
         let thread = Some(thread.map_err(|error| Error::Stopped(format!("no thread: {error}")))?);
         let large_read_permits = Arc::new(Semaphore::new(LARGE_READS_IN_FLIGHT_MAX));
@@ -144,12 +144,13 @@ impl Gateway {
         if CallGroup::default().bytes() + CallGroup::bytes_of(&call) > CALL_BYTES_MAX {
             self.check_long_call(call.len()).await?;
         }
-        let (stored, number) = channel::bounded(1);
+        let (stored, number_receiver) = channel::bounded(1);
         let (result, outcome) = channel::bounded(1);
         let key = key.map(|key| ranges::digest(key.as_bytes()));
         let submission = Submission { key, call, lease, stored, result };
         self.submissions.send(submission).await.map_err(|_| self.stop_error())?;
-        let number = number.recv().await.map_err(|_| self.stop_error())??;
+        let stored_number = number_receiver.recv().await.map_err(|_| self.stop_error())?;
+        let number = stored_number?;
         Ok(Ticket { number, result: outcome })
     }
 
@@ -244,7 +245,7 @@ impl Backend for Gateway {
                 Some(_) | None => None,
             };
             let ticket = self.enqueue(command, key, lease).await?;
-            let late = async {
+            let timed_out = async {
                 smol::Timer::after(write_timeout(command.encoded_len()) - WRITE_TIMEOUT_MARGIN)
                     .await;
                 let why =
@@ -253,7 +254,7 @@ impl Backend for Gateway {
                 let message = format!("the write waits in the gateway: {why}");
                 Err(Refusal::new(Code::Unavailable, message))
             };
-            ticket.result().or(late).await
+            ticket.result().or(timed_out).await
         })
     }
 

@@ -131,7 +131,7 @@ impl<'a> Worker<'a> {
         is_trusted: bool,
     ) -> Result<(), Fault> {
         let may_be_old = !is_trusted && !self.journal.borrow().is_new;
-        let unchecked = may_be_old.then(|| self.journal.borrow().head.clone());
+        let unchecked = if may_be_old { Some(self.journal.borrow().head.clone()) } else { None };
         self.send_journaled_calls(unchecked)
             .or(self.publish_epochs())
             .or(self.renewals.overtake(
@@ -198,7 +198,7 @@ impl<'a> Worker<'a> {
                 self.check_not_restored(range, &at_start).await?;
             }
             self.renewals.set_held_up(!group.calls.iter().all(|call| Store::is_urgent(call)));
-            match self.send_group(&group, true).await {
+            match self.send_group(&group, /* should_sign */ true).await {
                 GroupResult::All(outcomes) => self.confirm(group.first, outcomes)?,
                 // Two coordinators have given out the same number.
                 GroupResult::Taken if group.first == 0 => {
@@ -218,9 +218,9 @@ impl<'a> Worker<'a> {
 
     /// Fails if the members have run calls that the journal did not know at the start.
     ///
-    /// The members do not always notice that themselves. They take a new call that equals the last
-    /// one for a repeat, and the first signature that a range sees moves it back. The groups sent
-    /// here are empty, and change nothing.
+    /// The members do not always notice a restored journal themselves. They mistake a new call that
+    /// equals the last one for a repeat, and the first signed group of a range moves the range's
+    /// counter back. The groups sent here are empty, and change nothing.
     async fn check_not_restored(&self, range: u64, head: &Head) -> Result<(), Fault> {
         let calls_run = self
             .retry_while_stalled("no member takes writes", async || {
@@ -231,10 +231,12 @@ impl<'a> Worker<'a> {
         let is_restored = if calls_run > head.next {
             // Before our first write, the range may turn out to be another gateway's.
             let probe = CallGroup { first: u64::MAX, ..probe };
-            head.done > 0 || self.send_group(&probe, true).await != GroupResult::Taken
+            head.done > 0
+                || self.send_group(&probe, /* should_sign */ true).await != GroupResult::Taken
         } else {
             // After a crash, only the last group can have run without our knowledge.
-            calls_run > head.done && self.send_group(&probe, false).await == GroupResult::Used
+            calls_run > head.done
+                && self.send_group(&probe, /* should_sign */ false).await == GroupResult::Used
         };
         if is_restored { Err(unexpected_call(range, head.done)) } else { Ok(()) }
     }
@@ -250,26 +252,31 @@ impl<'a> Worker<'a> {
 
         let path = self.nodes.url_path("calls");
         let servers = &self.nodes.servers;
-        let mut time = ANSWER_TIMEOUT;
+        let mut timeout = ANSWER_TIMEOUT;
         let mut refusers = BTreeSet::new();
-        // A long call may wait for the member's quota. Asking the next would only use up that one's.
-        let least = (group.bytes() > CALL_BYTES_MAX).then(|| write_timeout(group.bytes()));
+        // A long call may wait for the member's quota. Asking the next member meanwhile would only
+        // use up that member's quota too.
+        let long_call_timeout =
+            (group.bytes() > CALL_BYTES_MAX).then(|| write_timeout(group.bytes()));
         let attempt = async || {
-            let answer = servers.ask(&path, Some(body.clone()), least.unwrap_or(time)).await;
+            let answer =
+                servers.ask(&path, Some(body.clone()), long_call_timeout.unwrap_or(timeout)).await;
             if answer.is_err() {
-                time = ANSWER_TIMEOUT_MAX.min(2 * time);
+                timeout = ANSWER_TIMEOUT_MAX.min(2 * timeout);
             }
-            let (at, answer) = answer?;
+            let (member, answer) = answer?;
             match ranges::decode(&answer) {
                 Ok(GroupResult::All(outcomes)) if outcomes.len() == group.calls.len() => {
                     return Ok(GroupResult::All(outcomes));
                 }
                 Ok(GroupResult::All(_)) | Err(_) => {}
                 // This member refuses for the second time, so all others have been asked too.
-                Ok(refusal) if refusers.contains(&at) => return Ok(refusal),
-                Ok(_) => _ = refusers.insert(at),
+                Ok(refusal) if refusers.contains(&member) => return Ok(refusal),
+                Ok(_) => {
+                    refusers.insert(member);
+                }
             }
-            servers.fail_over_from(at);
+            servers.fail_over_from(member);
             Err(Error::Unavailable("a member has not run them".to_owned()))
         };
         self.retry_while_stalled("no member takes writes", attempt).await

@@ -80,14 +80,17 @@ impl AnswerBudget {
 /// Whether a transaction has a step that could return many keys.
 pub fn may_return_many_keys(txn: &TxnRequest) -> bool {
     txn.success.iter().chain(&txn.failure).any(|step| {
-        step.request_range
-            .iter()
-            .any(|range| !range.count_only && is_long_range(&range.range_end, range.limit))
-            || step
-                .request_delete_range
-                .iter()
-                .any(|delete| delete.prev_kv && is_long_range(&delete.range_end, 0))
-            || step.request_txn.iter().any(may_return_many_keys)
+        let reads_many = step
+            .request_range
+            .as_ref()
+            .is_some_and(|range| !range.count_only && is_long_range(&range.range_end, range.limit));
+        let returns_many_deleted = step
+            .request_delete_range
+            .as_ref()
+            .is_some_and(|delete| delete.prev_kv && is_long_range(&delete.range_end, 0));
+        reads_many
+            || returns_many_deleted
+            || step.request_txn.as_ref().is_some_and(may_return_many_keys)
     })
 }
 
