@@ -47,13 +47,13 @@ pub(crate) fn validation_fuel(txn: &TxnRequest) -> u64 {
     let mut steps = 0;
     let mut puts = 0;
     let mut deletes = 0;
-    let mut left = vec![txn];
-    while let Some(txn) = left.pop() {
+    let mut unvisited = vec![txn];
+    while let Some(txn) = unvisited.pop() {
         for step in txn.success.iter().chain(&txn.failure) {
             steps += 1;
             puts += u64::from(step.request_put.is_some());
             deletes += u64::from(step.request_delete_range.is_some());
-            left.extend(&step.request_txn);
+            unvisited.extend(&step.request_txn);
         }
     }
     steps + puts * deletes / 32
@@ -102,8 +102,9 @@ fn check_key(key: &[u8], rule: KeyRule) -> Result<(), Fault> {
     rule.check_old_length(key, OLD_KEY_BYTES_MAX + 1)
 }
 
-/// Refuses steps that would change a key twice in one revision. Like etcd, it overlooks a deletion
-/// without an end, and one in a nested transaction after another that puts.
+/// Refuses steps that would change a key twice in one revision. Like etcd, it overlooks two cases:
+/// a deletion without an end, and a deletion in a nested transaction whose key an earlier nested
+/// transaction puts.
 fn collect_writes(steps: &[RequestOp]) -> Result<WriteSet<'_>, Fault> {
     let deletes = steps.iter().filter_map(|step| step.request_delete_range.as_ref());
     let deletes = deletes.filter(|delete| delete.range_end != [0]);

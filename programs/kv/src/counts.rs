@@ -1,8 +1,8 @@
 //! Remembers how many keys some long ranges have.
 //!
-//! Each page of a list says how many keys follow. To count them for each page would take quadratic
-//! time. But all pages are of one revision, so the count of a page is that of the one before, less
-//! the keys between the two.
+//! Each page of a list says how many keys follow. Counting them anew for each page would take
+//! quadratic time. But all pages are read at the same revision, so a page's count is the previous
+//! page's count, less the keys between the starts of the two pages.
 
 use std::collections::VecDeque;
 

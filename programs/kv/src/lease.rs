@@ -106,9 +106,9 @@ pub(crate) fn revoke(state: &mut State<'_>, id: i64) -> Result<(), Fault> {
 /// Revokes an expired lease, unless it was renewed or revoked since this call was written.
 pub(crate) fn expire(state: &mut State<'_>, expiry: &Expiry, now_ms: u64) -> Result<(), Fault> {
     // We trust one member's timer, since any member may revoke a lease anyway.
-    let is_time = !state.is_before_rules_switch() || expiry.at_ms <= now_ms;
+    let may_expire = !state.is_before_rules_switch() || expiry.at_ms <= now_ms;
     match find(state, expiry.id)? {
-        Some(lease) if lease.expires_ms == expiry.at_ms && is_time => revoke(state, expiry.id),
+        Some(lease) if lease.expires_ms == expiry.at_ms && may_expire => revoke(state, expiry.id),
         Some(_) | None => Ok(()),
     }
 }
@@ -171,8 +171,13 @@ pub(crate) fn list_leases(
 }
 
 fn renew(state: &mut State<'_>, id: i64, old: Lease, now_ms: u64) -> Result<LeaseResponse, Fault> {
-    // A clock that is behind must not shorten the lease.
-    let least_ms = old.expires_ms.wrapping_add(u64::from(!state.is_before_rules_switch()));
+    // A clock that is behind must not shorten the lease. After the switch, each renewal must also
+    // change the expiry time, since that identifies the renewal.
+    let least_ms = if state.is_before_rules_switch() {
+        old.expires_ms
+    } else {
+        old.expires_ms.wrapping_add(1)
+    };
     let new = Lease { expires_ms: now_ms.saturating_add(old.ttl_ms()).max(least_ms), ..old };
     state.delete(&expiry_row_key(id, old))?;
     state.put(&expiry_row_key(id, new), &[])?;

@@ -93,7 +93,8 @@ fn answer(
         found.leases = Some(lease::list_leases(state, &mut budget)?);
     }
     poll_watches(state, &query.watches, limit, &mut found)?;
-    Ok((query.watches.is_empty() || !found.news.is_empty()).then_some(found))
+    let is_answered = query.watches.is_empty() || !found.news.is_empty();
+    Ok(is_answered.then_some(found))
 }
 
 fn poll_watches(
@@ -106,20 +107,20 @@ fn poll_watches(
     let mut behind: Vec<_> =
         watches.iter().filter(|watch| watch.start_revision <= found.revision).collect();
     behind.sort_by_key(|watch| watch.start_revision);
-    let mut bytes = 0;
-    let mut read_bytes = 0;
+    let mut event_bytes = 0;
+    let mut history_bytes_read = 0;
     for watch in behind {
         let compacted = rows::compacted_revision(state)?;
         let mut news = WatchResponse { watch_id: watch.watch_id, ..WatchResponse::default() };
-        let mut next = 0;
+        let mut next_revision = 0;
         if watch.start_revision < compacted {
             news.canceled = true;
             news.compact_revision = compacted;
-        } else if bytes < limit.memory_bytes.min(EVENT_BYTES_PER_QUERY_MAX)
-            && read_bytes < HISTORY_BYTES_PER_QUERY_MAX
+        } else if event_bytes < limit.memory_bytes.min(EVENT_BYTES_PER_QUERY_MAX)
+            && history_bytes_read < HISTORY_BYTES_PER_QUERY_MAX
         {
             let changes = watch::read_changes(state, watch, limit)?;
-            if changes.is_too_large && bytes > 0 {
+            if changes.is_too_large && event_bytes > 0 {
                 // It may fit the next answer, in which it comes first.
                 break;
             }
@@ -133,15 +134,15 @@ fn poll_watches(
                 news.cancel_reason =
                     format!("revision {} has too many changes for a watch", changes.next);
             }
-            bytes += changes.bytes;
-            read_bytes += changes.history_bytes_read;
+            event_bytes += changes.bytes;
+            history_bytes_read += changes.history_bytes_read;
             news.events = changes.events;
-            next = changes.next;
+            next_revision = changes.next;
         } else {
             break;
         }
         found.news.push(news);
-        found.next.push(next);
+        found.next.push(next_revision);
     }
     Ok(())
 }

@@ -47,30 +47,30 @@ pub(crate) fn range(
         usize::try_from(request.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
     let span = KeyRange { key: &request.key, end: &request.range_end };
     let read_at = if request.revision > 0 { request.revision } else { revision };
-    let known = match &mut counts {
+    let cached_count = match &mut counts {
         Some(counts) => counts.count_from_earlier_page(state, span, read_at)?,
         None => None,
     };
 
-    let mut selection = KeyCollector::new(request, limit, state);
+    let mut collector = KeyCollector::new(request, limit, state);
     let mut count = 0;
     versions::visit(state, span, request.revision, |version| {
         count += 1;
-        if selection.wants_more() {
+        if collector.wants_more() {
             state.spend_fuel(DECODE_VERSION_FUEL)?;
-            selection.offer(version.decode()?, budget)?;
-        } else if known.is_some() {
+            collector.offer(version.decode()?, budget)?;
+        } else if cached_count.is_some() {
             return Ok(ControlFlow::Break(()));
         }
         Ok(ControlFlow::Continue(()))
     })?;
 
-    let is_cut_short = selection.is_cut_short;
-    let count = known.unwrap_or(count);
-    let mut kvs = selection.into_sorted();
+    let is_cut_short = collector.is_cut_short;
+    let count = cached_count.unwrap_or(count);
+    let mut kvs = collector.into_sorted();
     let more = is_cut_short || kvs.len() > limit;
     if more
-        && known.is_none()
+        && cached_count.is_none()
         && let Some(counts) = counts
     {
         counts.remember(span, read_at, count);

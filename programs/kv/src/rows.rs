@@ -1,8 +1,8 @@
 //! The rows of the store, by the first byte of their keys.
 //!
 //! Only the present version of a key is found by its name. The history is in the order of
-//! revisions, as watches read it, and each change has the version before it. So an older revision
-//! is the present one with the later changes taken back.
+//! revisions, as watches read it, and each change holds the version that it replaced. So an older
+//! revision is the present one with the later changes taken back.
 //!
 //! A watch therefore needs to remember only its next revision, and a slow client costs no memory.
 
@@ -180,8 +180,10 @@ impl RevisionWriter {
         old: Option<KeyValue>,
     ) -> Result<(), Fault> {
         let mod_revision = self.base_revision + 1;
-        let (create_revision, version) =
-            old.as_ref().map_or((mod_revision, 1), |old| (old.create_revision, old.version + 1));
+        let (create_revision, version) = match &old {
+            Some(old) => (old.create_revision, old.version + 1),
+            None => (mod_revision, 1),
+        };
         let new = KeyValue { create_revision, mod_revision, version, ..new };
         if let Some(old) = &old {
             detach_lease(state, old)?;

@@ -7,9 +7,9 @@
 //!
 //! 1. All timers begin anew after a start, and after a time without a quorum. They stand still
 //!    while this process is held up.
-//! 2. Shortly before an end, the server writes a barrier. When that has run, so have the renewals
-//!    that were waiting for a seal. Others may have been queued behind those, so the lease lasts a
-//!    little longer from then on, and much longer if the barrier was slow.
+//! 2. Shortly before a lease ends, the server writes a barrier. Once the barrier has run, so have
+//!    the renewals that were waiting for a seal. More renewals may have been queued behind them, so
+//!    the lease lasts a little longer from then on, and much longer if the barrier was slow.
 //!
 //! This file has no clock and no IO. The server's `expiry.rs` carries out its actions.
 
@@ -21,7 +21,7 @@ use prost::Message;
 use crate::lease::{self, Lease};
 use crate::messages::{Command, Expiry};
 
-/// The most timers. Beyond that, the leases that expire last get theirs when others have ended.
+/// The most timers. Beyond that, the leases that expire last get a timer only when others end.
 const TIMERS_MAX: usize = 100_000;
 /// How many leases one scan reads.
 const LEASES_PER_SCAN: usize = 2_048;
@@ -186,10 +186,12 @@ impl LeaseTimers {
     /// Whether the server must check for a quorum now, which then counts as done. That happens four
     /// times during the life of the next lease to expire.
     pub fn poll_quorum_check(&mut self, now: u64) -> bool {
-        let pause = match self.awaiting_barrier.first() {
-            _ if self.phase != ExpiryPhase::Running || !self.to_expire.is_empty() => 0,
-            Some((_, id)) => self.timers[id].lease.ttl_ms() / 4,
-            None => return false,
+        let pause = if self.phase != ExpiryPhase::Running || !self.to_expire.is_empty() {
+            0
+        } else if let Some((_, id)) = self.awaiting_barrier.first() {
+            self.timers[id].lease.ttl_ms() / 4
+        } else {
+            return false;
         };
         let is_due = now >= self.quorum_checked_at + pause.max(QUORUM_CHECK_PAUSE_MS_MIN);
         if is_due {

@@ -34,17 +34,21 @@ pub(crate) fn run(
     state.spend_fuel(check::validation_fuel(txn))?;
     check::check_by_rule(txn, KeyRule::of(state))?;
 
-    let path = ChosenBranch::choose(state, txn)?;
+    let branch = ChosenBranch::choose(state, txn)?;
     let mut writer = RevisionWriter::new(state)?;
-    path.visit(&mut |step| step.request_put.iter().try_for_each(|put| check_put(state, put)))?;
-    path.visit(&mut |step| {
-        step.request_range.iter().try_for_each(|request| check_revision(state, request.revision))
+    branch.visit(&mut |step| match &step.request_put {
+        Some(put) => check_put(state, put),
+        None => Ok(()),
+    })?;
+    branch.visit(&mut |step| match &step.request_range {
+        Some(request) => check_revision(state, request.revision),
+        None => Ok(()),
     })?;
 
     let infallible_count =
-        path.steps.iter().rev().take_while(|(step, _)| cannot_fail(step)).count();
-    let prepaid_from = path.steps.len() - infallible_count;
-    let response = path.run(state, &mut writer, budget, &mut counts, prepaid_from)?;
+        branch.steps.iter().rev().take_while(|(step, _)| cannot_fail(step)).count();
+    let prepaid_from = branch.steps.len() - infallible_count;
+    let response = branch.run(state, &mut writer, budget, &mut counts, prepaid_from)?;
     Ok(TxnResponse { header: ResponseHeader::at(writer.revision()), ..response })
 }
 
@@ -97,8 +101,8 @@ impl<'a> ChosenBranch<'a> {
         })
     }
 
-    /// Deletes from the step `prepaid_from` on are free, however many keys they have. No step from
-    /// there on may be able to fail.
+    /// Runs the steps. From the index `prepaid_from` on, deletes cost no fuel, however many keys
+    /// they have. The caller must ensure that none of the steps from there on can fail.
     fn run(
         &self,
         state: &mut State<'_>,

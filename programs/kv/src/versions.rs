@@ -53,10 +53,11 @@ pub(crate) fn visit<'s>(
 ) -> Result<(), Fault> {
     let mut from = span.key.to_vec();
     loop {
-        let ChangedKeysWindow { versions_at_revision: mut earlier, next_window_start: next } =
+        let ChangedKeysWindow { versions_at_revision: mut earlier, next_window_start } =
             ChangedKeysWindow::read(state, KeyRange { key: &from, ..span }, revision)?;
         let mut present =
-            KeyRange { key: &from, end: next.as_deref().unwrap_or(span.end) }.rows(state)?;
+            KeyRange { key: &from, end: next_window_start.as_deref().unwrap_or(span.end) }
+                .rows(state)?;
         let mut row = present.next().transpose()?;
         loop {
             // Of the next changed key and the next present key, the lower one comes first.
@@ -78,8 +79,8 @@ pub(crate) fn visit<'s>(
                 return Ok(());
             }
         }
-        let Some(next) = next else { return Ok(()) };
-        from = next;
+        let Some(start) = next_window_start else { return Ok(()) };
+        from = start;
     }
 }
 

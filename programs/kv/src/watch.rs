@@ -21,9 +21,9 @@ pub(crate) struct WatchBatch {
     pub next: i64,
     /// Whether the events of revision `next` alone exceed the memory budget.
     pub is_too_large: bool,
-    /// The memory that the events use. `history_bytes_read` is how much history was read to find
-    /// them.
+    /// The memory that the events use.
     pub bytes: usize,
+    /// How much history was read to find the events.
     pub history_bytes_read: usize,
     /// The size of the events in protobuf.
     pub encoded_bytes: usize,
@@ -38,18 +38,19 @@ pub(crate) fn read_changes(
     let span = KeyRange { key: &watch.key, end: &watch.range_end };
     let compacted = rows::compacted_revision(state)?;
     let mut found = WatchBatch { next: watch.start_revision, ..WatchBatch::default() };
-    // `whole` counts the events that belong to revisions before `next`.
-    let mut whole = 0;
+    // How many events belong to revisions before `found.next`, which are read completely.
+    let mut complete_events = 0;
     for change in rows::history(state, watch.start_revision)? {
         let (revision, row) = change?;
         if revision > found.next {
             found.next = revision;
-            whole = found.events.len();
+            complete_events = found.events.len();
             if found.history_bytes_read >= HISTORY_BYTES_PER_READ_MAX {
                 return Ok(found);
             }
         }
-        if !span.contains(&rows::changed_key(row)?.0) {
+        let (key, _) = rows::changed_key(row)?;
+        if !span.contains(&key) {
             found.history_bytes_read += row.len().min(SKIPPED_CHANGE_BYTES_MAX);
             continue;
         }
@@ -68,9 +69,9 @@ pub(crate) fn read_changes(
             found.events.push(event);
         }
         if found.bytes > limit.memory_bytes || found.encoded_bytes > limit.encoded_bytes {
-            found.events.truncate(whole);
+            found.events.truncate(complete_events);
             found.events.shrink_to_fit();
-            return Ok(WatchBatch { is_too_large: whole == 0, ..found });
+            return Ok(WatchBatch { is_too_large: complete_events == 0, ..found });
         }
     }
     Ok(WatchBatch { next: watch.start_revision.max(rows::revision(state)? + 1), ..found })

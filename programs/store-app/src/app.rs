@@ -165,8 +165,9 @@ impl StoreApp {
         + CONCURRENT_STREAMS_MAX * 4 * http::STREAMING_BUFFER_BYTES
         + http::ANSWER_BYTES_MAX;
 
-    /// Runs the store until the future is dropped: `at_once`, or from its first use by any member.
-    /// Only if all members run it can they compare their states and prune old calls.
+    /// Runs the store until the future is dropped. It starts now if `at_once` is set, and otherwise
+    /// when any member first uses it: members can compare their states and prune old calls only if
+    /// all of them run the store.
     async fn run(self: Rc<Self>, handle: Rc<NodeHandle>, mut command: Command, at_once: bool) {
         let Ok(space) = KeySpace::new(&handle, None) else { return };
         while !(at_once || self.start_signal.1.is_closed() || space.has_calls()) {

@@ -1,9 +1,9 @@
 //! Judges the key spaces beside the node by their reports over time.
 //!
-//! Only the node's own store makes the node degraded, and only by being down. All else is a warning
-//! that leaves it healthy. The updater takes a release back if the node is not healthy with it, and
-//! no release is to blame for a full store, for the members that hold no snapshot, or for a program
-//! that is installed separately.
+//! Only the node's own store makes the node degraded, and only by being down. Every other problem
+//! is a warning that leaves the node healthy. The reason is that the updater takes a release back
+//! if the node is not healthy with it. But no release is to blame for a full store, for members
+//! that hold no snapshot, or for a program that is installed separately.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
@@ -117,30 +117,32 @@ impl KeySpaces {
         reasons
     }
 
-    fn check(&mut self, at: &NodeCondition) -> Vec<Reason> {
+    fn check(&mut self, node: &NodeCondition) -> Vec<Reason> {
         let KeySpaces { reports, histories } = self;
-        let own = at.store.as_ref().map(|_| BUILT_IN_STORE_TOPIC);
+        let own = node.store.as_ref().map(|_| BUILT_IN_STORE_TOPIC);
         histories.retain(|topic, _| reports.contains_key(topic) || own == Some(topic));
         let others = reports.keys().map(String::as_str).filter(|topic| own != Some(topic));
         let mut reasons = Vec::new();
         for topic in own.into_iter().chain(others) {
-            let task = if topic == BUILT_IN_STORE_TOPIC { at.store.as_ref() } else { None };
-            let past = histories.entry(topic.to_owned()).or_default();
-            let heard = reports.get(topic);
-            past.record_report(heard.map(|(report, _)| report), task, at);
-            let is_silent =
-                heard.is_none_or(|(_, heard_at)| at.now.since(*heard_at) > REPORT_TIMEOUT_MS);
-            match (past.describe_outage(topic, is_silent, task, at.now), heard) {
-                (Some(outage), _) => reasons.push(down_reason(topic, &outage, task.is_some())),
-                (None, Some((report, _))) if !is_silent && report.phase != Phase::Stopped => {
-                    let found = [
-                        past.check_stuck(report, at.now),
-                        check_state_roots(report),
-                        check_size(report),
-                    ];
-                    reasons.extend(found.into_iter().flatten());
-                }
-                (None, _) => {}
+            let task = if topic == BUILT_IN_STORE_TOPIC { node.store.as_ref() } else { None };
+            let history = histories.entry(topic.to_owned()).or_default();
+            let latest = reports.get(topic);
+            history.record_report(latest.map(|(report, _)| report), task, node);
+            let is_silent = latest
+                .is_none_or(|(_, reported_at)| node.now.since(*reported_at) > REPORT_TIMEOUT_MS);
+            let outage = history.describe_outage(topic, is_silent, task, node.now);
+            if let Some(outage) = outage {
+                reasons.push(down_reason(topic, &outage, task.is_some()));
+            } else if let Some((report, _)) = latest
+                && !is_silent
+                && report.phase != Phase::Stopped
+            {
+                let problems = [
+                    history.check_stuck(report, node.now),
+                    check_state_roots(report),
+                    check_size(report),
+                ];
+                reasons.extend(problems.into_iter().flatten());
             }
         }
         reasons
@@ -152,9 +154,9 @@ impl KeySpaceHistory {
         &mut self,
         report: Option<&Report>,
         task: Option<&TaskReport>,
-        at: &NodeCondition,
+        node: &NodeCondition,
     ) {
-        let now = at.now;
+        let now = node.now;
         let last = std::mem::replace(&mut self.last, report.cloned());
         let pair = last.as_ref().zip(report);
         let has_crashed = match task {
@@ -181,7 +183,7 @@ impl KeySpaceHistory {
         }
 
         if let Some((last, new)) = pair
-            && at.can_run_key_spaces
+            && node.can_run_key_spaces
             && last.phase == Phase::Starting
             && last.height == new.height
         {
@@ -207,7 +209,10 @@ impl KeySpaceHistory {
         // Our own programs report that they were closed. Others may simply end when they are told
         // to.
         let is_ours = topic.starts_with("kv1:") || topic.starts_with("evm1:");
-        let is_stopped_on_purpose = stopped.map_or(is_silent && !is_ours, is_clean_shutdown);
+        let is_stopped_on_purpose = match stopped {
+            Some(report) => is_clean_shutdown(report),
+            None => is_silent && !is_ours,
+        };
         if task.is_none() && is_stopped_on_purpose {
             self.down_since = None;
             return None;
@@ -264,8 +269,10 @@ fn down_reason(topic: &str, outage: &str, is_own: bool) -> Reason {
 /// Warns if at least half of the compared state roots differ from ours. A minority with a wrong
 /// root is warned by its own nodes, and must not be able to alarm all others.
 fn check_state_roots(report: &Report) -> Option<Reason> {
-    let roots =
-        report.agreement.as_ref().filter(|roots| roots.other.len() >= roots.same.len().max(1))?;
+    let roots = report.agreement.as_ref()?;
+    if roots.other.is_empty() || roots.other.len() < roots.same.len() {
+        return None;
+    }
     let text = format!(
         "{} has another state at block {} than half of the members that have compared theirs, \
          or more; `hypernode status` says who. Do not trust its answers until that is settled",

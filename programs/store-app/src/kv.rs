@@ -209,17 +209,17 @@ impl List {
     /// Prints the keys page by page, all at the same revision.
     fn run(self, global: &GlobalOptions, out: &mut Output) -> CommandResult {
         let client = Client::new(global, self.space)?;
-        let mut at = self.revision;
+        let mut read_revision = self.revision;
         let mut all = Vec::new();
-        let mut from = [None, None];
+        let mut from_text = None;
+        let mut from_base64 = None;
         loop {
-            let [revision, stale] = revision_options(at, self.stale);
-            let [text, coded] = from;
+            let [revision, stale] = revision_options(read_revision, self.stale);
             let options = [
                 ("prefix", self.prefix.clone()),
                 ("limit", Some("300".to_owned())),
-                ("from", text),
-                ("from_base64", coded),
+                ("from", from_text),
+                ("from_base64", from_base64),
                 revision,
                 stale,
             ];
@@ -235,15 +235,19 @@ impl List {
                 }
             }
 
-            at = at.or(page["revision"].as_u64());
-            from = ["next", "next_base64"].map(|name| page[name].as_str().map(str::to_owned));
-            if from == [None, None] {
+            read_revision = read_revision.or(page["revision"].as_u64());
+            from_text = page["next"].as_str().map(str::to_owned);
+            from_base64 = page["next_base64"].as_str().map(str::to_owned);
+            if from_text.is_none() && from_base64.is_none() {
                 break;
             }
         }
 
         if global.json {
-            out.json("keys", &json!({ "revision": at, "count": all.len(), "keys": all }))?;
+            out.json(
+                "keys",
+                &json!({ "revision": read_revision, "count": all.len(), "keys": all }),
+            )?;
         }
         Ok(Exit::Done)
     }

@@ -241,9 +241,9 @@ fn to_document(report: &Report, age_ms: u64, engine: &Engine) -> SpaceDocument {
 
 fn member_names(names: Names<'_>, keys: Vec<String>) -> Vec<String> {
     let members = keys.iter().filter_map(|key| key.parse().ok());
-    let mut called: Vec<String> = members.map(|key| display_name(names, &key)).collect();
-    called.sort();
-    called
+    let mut display_names: Vec<String> = members.map(|key| display_name(names, &key)).collect();
+    display_names.sort();
+    display_names
 }
 
 /// Writes the record that says that this member holds a snapshot. Others will rely on that, so the

@@ -30,7 +30,8 @@ use smol::stream::StreamExt;
 
 use crate::app::spaces::DEFAULT_KEY_SPACE;
 
-/// The descriptors for all but the clients on the port: the node's requests, refused clients, files.
+/// The file descriptors that clients on the port may not use up. They are for the node's requests,
+/// for refusing clients, and for files.
 const RESERVED_FILES: usize = 768;
 /// For how long a new key space on a card keeps its history, unless the owner says otherwise.
 const CARD_RETENTION: Duration = Duration::from_secs(12 * 3_600);
@@ -167,8 +168,8 @@ pub(crate) fn parse_space_name(text: &str) -> Result<String, String> {
     hypernode_runner::topic(Store::NAME, text).map(|_| text.to_owned())
 }
 
-/// The limits for etcd's clients. They leave descriptors over, since a process without one could
-/// not even refuse a client.
+/// The limits for etcd's clients. They leave some file descriptors free, since a process that has
+/// none could not even refuse a client.
 pub(crate) fn client_limits(memory: MemoryClass) -> ClientLimits {
     process::raise_open_files_max();
     let files = process::open_files_max().and_then(|files| usize::try_from(files).ok());
