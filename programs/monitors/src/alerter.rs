@@ -1,10 +1,10 @@
 //! Decides which board writes to an owner, and when.
 //!
-//! The owner's own board comes first, and then its watchers in their order. A board leaves some
-//! time to each one before it that answers the roll call and says that it can send. Whoever has
-//! sent an alert tells the others. A board that dies between the two causes a second message, which
-//! is better than none. A board that could have sent the alert itself does not believe one that
-//! comes after it.
+//! The owner's own board comes first, and then its watchers in their order. A board waits a while
+//! for each earlier board that answers the roll call and says that it can send. Whoever has sent an
+//! alert tells the others. If a board dies after sending and before telling them, the owner gets a
+//! second message, which is better than none. A board that could have sent the alert itself does
+//! not believe a board later in the order that claims to have sent it.
 //!
 //! Two senders that cannot reach each other also cause a second message. With the default settings,
 //! a message comes within the interval and 30 s, also if boards die with the target. A silent
@@ -25,7 +25,7 @@ use crate::surroundings::Surroundings;
 use crate::tracker::Tracker;
 use crate::wire::{Alerted, Claim};
 
-/// News waits this long for other news, and up to the second time while more is on its way.
+/// News waits this long for other news, or up to `GATHER_MS_MAX` while more is on its way.
 const GATHER_MS_MIN: u64 = 1_500;
 pub(crate) const GATHER_MS_MAX: u64 = 5_000;
 /// How long we wait for each board before us. It may have just connected, and be catching up.
@@ -34,7 +34,7 @@ const STAGGER_MS: u64 = 25_000;
 const SENDING_MS_MAX: u64 = SEND_MS_MAX + 20_000;
 /// Once we can send, the others need this long to hear of it, and may still begin an alert.
 const HANDOVER_MS: u64 = 2_000;
-/// For this long after that, we may still learn of alerts from before.
+/// For this long after we become able to send, we may still learn of earlier alerts.
 const LATE_CLAIMS_MS: u64 = 30_000;
 /// The pause between alerts to another owner who has had the daily number.
 const OVER_LIMIT_PAUSE_MS: u64 = 30 * 60_000;
@@ -131,8 +131,8 @@ impl Alerter {
             homes.offer_of(owner).is_some_and(|offer| offer.can_alert.contains(owner));
         let is_plausible =
             !is_owner_able || claim.alerted.is_down == tracker.lasting.incident.is_some();
-        let mut before = self.senders(owner).take_while(|sender| *sender != watcher);
-        !were_we_able || is_plausible && !before.any(|sender| *sender == homes.own_key)
+        let mut earlier_senders = self.senders(owner).take_while(|sender| *sender != watcher);
+        !were_we_able || (is_plausible && !earlier_senders.any(|sender| *sender == homes.own_key))
     }
 
     /// The boards that may write to the owner, in the order of their turns.
@@ -225,7 +225,7 @@ impl Alerter {
         }
         let has_line_returned =
             !homes.line.is_down && homes.line.was_dead_since(now, self.attempted_at);
-        if self.has_failed_cut_off && homes.is_online() || has_line_returned {
+        if (self.has_failed_cut_off && homes.is_online()) || has_line_returned {
             self.has_failed_cut_off = false;
             self.retry_at = now;
             self.retry_delay_ms = 0;
@@ -260,9 +260,9 @@ impl Alerter {
             .filter(|sender| **sender != own_key)
             .filter_map(|sender| homes.offer_of(sender))
             .any(|offer| offer.is_alerting.contains(owner));
-        let wait_ms = rank * STAGGER_MS
-            + if is_other_sending { SENDING_MS_MAX } else { 0 }
-            + if news.may_grow { GATHER_MS_MAX } else { GATHER_MS_MIN };
+        let sending_ms = if is_other_sending { SENDING_MS_MAX } else { 0 };
+        let gather_ms = if news.may_grow { GATHER_MS_MAX } else { GATHER_MS_MIN };
+        let wait_ms = rank * STAGGER_MS + sending_ms + gather_ms;
         // The others cannot see a target at home, so a board that is cut off reports it itself.
         let is_only_ours =
             news.announcements.iter().any(|announcement| announcement.tracker.definition.home);

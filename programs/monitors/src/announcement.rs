@@ -193,11 +193,13 @@ pub(crate) fn compose(
     name_of: MemberNames<'_>,
 ) -> String {
     let mut text = String::new();
-    for (done, one) in news.iter().enumerate() {
-        match text.len() {
-            0..DETAILED_TEXT_BYTES => text += &format!("{} ", one.text(now, zone, name_of)),
-            DETAILED_TEXT_BYTES..NAMED_TEXT_BYTES => text += &format!("{}. ", one.headline()),
-            _ => return format!("{text}The page has news about {} more.", news.len() - done),
+    for (index, announcement) in news.iter().enumerate() {
+        if text.len() < DETAILED_TEXT_BYTES {
+            text += &format!("{} ", announcement.text(now, zone, name_of));
+        } else if text.len() < NAMED_TEXT_BYTES {
+            text += &format!("{}. ", announcement.headline());
+        } else {
+            return format!("{text}The page has news about {} more.", news.len() - index);
         }
     }
     text.trim_end().to_owned()
@@ -215,10 +217,12 @@ fn ending_certificate(now: Timestamp, tracker: &Tracker) -> Option<Timestamp> {
     let Check::Http { certificate_days, .. } = tracker.definition.check else {
         return None;
     };
-    let is_time =
-        now.since(tracker.lasting.told.alerted.certificate_warned_at) >= CERTIFICATE_REMINDER_MS;
+    let warned_at = tracker.lasting.told.alerted.certificate_warned_at;
+    if now.since(warned_at) < CERTIFICATE_REMINDER_MS {
+        return None;
+    }
     let soon = now..now.plus(u64::from(certificate_days) * DAY_MS);
-    tracker.findings.certificate_ends().filter(|ends| is_time && soon.contains(ends))
+    tracker.findings.certificate_ends().filter(|ends| soon.contains(ends))
 }
 
 fn alarms_today(alerted: &Alerted, now: Timestamp) -> u8 {

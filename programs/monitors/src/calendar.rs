@@ -1,7 +1,7 @@
 //! When a job is expected, and when a target is in maintenance.
 //!
-//! Both follow the clock on somebody's wall, whose days can have 23 or 25 hours. The rules of a time
-//! zone are in a file, so the node looks them up and passes them in.
+//! Both follow local time, in which a day can have 23 or 25 hours. The rules of a time zone are in
+//! a file, so the node looks them up and passes them in.
 //!
 //! A maintenance window keeps its length when the clocks change in the middle of it.
 

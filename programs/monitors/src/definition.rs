@@ -225,9 +225,10 @@ impl Timing {
     /// Leaves cron lines and zones unparsed: boards differ in the zones they know, and must still
     /// agree on which definition is in force.
     fn is_valid(&self) -> bool {
-        let mut patience = self.down_after_seconds.iter().chain(&self.up_after_seconds);
-        patience.all(|seconds| PATIENCE_SECONDS.contains(seconds))
-            && self.cron.iter().chain(&self.time_zone).all(|text| is_short_line(text))
+        self.down_after_seconds.is_none_or(|seconds| PATIENCE_SECONDS.contains(&seconds))
+            && self.up_after_seconds.is_none_or(|seconds| PATIENCE_SECONDS.contains(&seconds))
+            && self.cron.as_deref().is_none_or(is_short_line)
+            && self.time_zone.as_deref().is_none_or(is_short_line)
             && self.maintenance.as_ref().is_none_or(|window| {
                 is_short_line(&window.cron) && MAINTENANCE_SECONDS.contains(&window.seconds)
             })
@@ -285,7 +286,8 @@ impl Check {
                 url.len() <= URL_BYTES_MAX
                     && is_normal_url(url)
                     && self.host().is_some_and(|host| is_host(&host))
-                    && keyword.iter().chain(absent).all(|text| is_keyword(text))
+                    && keyword.as_deref().is_none_or(is_keyword)
+                    && absent.as_deref().is_none_or(is_keyword)
                     && json.as_ref().is_none_or(|json| {
                         is_short_line(&json.pointer) && is_short_line(&json.equals)
                     })

@@ -97,8 +97,8 @@ impl Uptime {
 }
 
 impl ReportedUptime {
-    /// Takes in a home's sums, and returns as much of them as another home has reported too. If
-    /// there `is_no_other`, its word is enough.
+    /// Takes in a home's sums, and returns as much of them as another home has reported too. With
+    /// `is_no_other`, no other home could confirm them, and they are returned in full.
     pub(crate) fn confirm(&mut self, home: PublicKey, sums: &Uptime, is_no_other: bool) -> Uptime {
         if self.homes.contains(&home) {
             *self = ReportedUptime::default();

@@ -282,7 +282,8 @@ impl Homes {
         if self.line.was_dead_since(now, from) || !self.check_line(now, from, to)? {
             return Some(false);
         }
-        if self.is_online() && !self.line.are_members_at_home || self.line.has_cleared(now, to) {
+        let do_answers_prove_line = self.is_online() && !self.line.are_members_at_home;
+        if do_answers_prove_line || self.line.has_cleared(now, to) {
             return Some(true);
         }
         self.doubt_at = self.doubt_at.max(Some(to));
@@ -322,7 +323,7 @@ impl Homes {
         for link in self.links.values_mut() {
             let mut items = if link.offer.is_some() { broadcast.clone() } else { Vec::new() };
             let may_greet = link.greeted_at.is_none_or(|at| now.since(at) >= GREETING_INTERVAL_MS);
-            if link.is_new_speaker || link.wants_greeting && may_greet {
+            if link.is_new_speaker || (link.wants_greeting && may_greet) {
                 items.push(FrameItem::Offer(self.own_offer.clone()));
                 items.extend(greeting());
                 if link.greeted_at.is_none() {
@@ -349,5 +350,6 @@ fn is_valid_offer(member: &PublicKey, offer: &Offer) -> bool {
     offer.helpers.len() <= HELPERS_MAX
         && offer.helpers.is_sorted_by(|one, next| one < next)
         && !offer.helpers.contains(member)
-        && offer.can_alert.len().max(offer.is_alerting.len()) <= RECIPIENTS_MAX
+        && offer.can_alert.len() <= RECIPIENTS_MAX
+        && offer.is_alerting.len() <= RECIPIENTS_MAX
 }

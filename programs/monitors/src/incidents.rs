@@ -98,9 +98,11 @@ impl IncidentLog {
         let held = self.accounts.get(&own_key).and_then(|own| own.get(&key));
         let is_begun = held.is_some_and(|account| account.durability >= Durability::Written);
         let count = self.recorded_today.entry(report.owner).or_default();
-        let is_wanted = is_begun || is_for_chain && *count < DAILY_RECORDED_PER_OWNER_MAX;
+        let is_wanted = is_begun || (is_for_chain && *count < DAILY_RECORDED_PER_OWNER_MAX);
         if is_wanted && self.unwritten.len() < UNWRITTEN_MAX {
-            *count += u32::from(!is_begun);
+            if !is_begun {
+                *count += 1;
+            }
             self.insert(own_key, &report, Durability::Written);
             self.unwritten.push_back(report);
         } else {

@@ -56,7 +56,9 @@ impl Job {
         if !reports.merge(other) {
             return false;
         }
-        self.awaits_success &= !has_ended || other.failure.is_some();
+        if has_ended && other.failure.is_none() {
+            self.awaits_success = false;
+        }
         self.clock_shift_ms = if has_ended { 0 } else { self.clock_shift_ms.max(0) };
         self.reports = reports;
         self.proof = None;

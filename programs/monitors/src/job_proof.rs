@@ -42,7 +42,8 @@ pub(crate) fn derive_key(secret: &str) -> SecretKey {
     SecretKey::from_seed(hash("job key", &[secret.as_bytes()]).0)
 }
 
-/// It covers the monitor, since another member can have one with the same hash and false reports.
+/// The hash that is signed. It covers the monitor's id, since another member can set up a monitor
+/// with the same secret hash and give it false reports.
 fn digest(id: &MonitorId, reports: &JobReports, witness: &PublicKey) -> Hash {
     hash("job reports", &[&id.0, &witness.0, &codec::encode(reports)])
 }

@@ -111,15 +111,17 @@ impl JobReports {
         calendar: &Calendar,
     ) -> (Timestamp, TargetError) {
         let last = self.ended_at.unwrap_or_default();
-        let late = calendar.next_run(definition, last.max(from)).plus(definition.timeout_ms());
-        let unfinished = self.latest_at().max(from).plus(definition.timeout_ms());
+        let late_at = calendar.next_run(definition, last.max(from)).plus(definition.timeout_ms());
+        let unfinished_at = self.latest_at().max(from).plus(definition.timeout_ms());
         // The end of a run may have been lost in our own outage, but not in a change of settings.
         let is_running =
             self.is_running() && (self.latest_at() >= from || from == definition.since);
         match self.failure {
             Some(failure) => (last, failure),
-            None if is_running && unfinished < late => (unfinished, TargetError::JobUnfinished),
-            None => (late, TargetError::JobLate),
+            None if is_running && unfinished_at < late_at => {
+                (unfinished_at, TargetError::JobUnfinished)
+            }
+            None => (late_at, TargetError::JobLate),
         }
     }
 }

@@ -171,8 +171,9 @@ impl Monitors {
         secrets: &BTreeMap<MonitorId, Secrets>,
     ) -> MonitorEffects {
         self.advance_clock(now);
-        self.is_catalog_changed |=
+        let has_lost_owners =
             self.catalog.retain_members(|member| (node.name_of)(member).is_some());
+        self.is_catalog_changed |= has_lost_owners;
         self.match_trackers_with_catalog(now);
         self.alerters.retain(|owner, _| (node.name_of)(owner).is_some());
         for (owner, recipient) in &node.recipients {
@@ -351,7 +352,8 @@ impl Monitors {
             && tracker.is_in_team(&from, &self.homes)
         {
             let is_no_other = self.homes.member_count == 2;
-            tracker.uptime.raise_to(&tracker.reported_uptime.confirm(from, sums, is_no_other));
+            let confirmed = tracker.reported_uptime.confirm(from, sums, is_no_other);
+            tracker.uptime.raise_to(&confirmed);
         }
     }
 

@@ -109,8 +109,8 @@ impl Tracker {
             let known = self.lasting.told.alerted;
             let claimed = &mut claim.alerted;
             let is_new_alarm = claimed.is_down && !known.is_down;
-            let most = known.alarms_that_day.saturating_add(is_new_alarm.into());
-            claimed.alarms_that_day = claimed.alarms_that_day.min(most);
+            let alarms_max = known.alarms_that_day.saturating_add(is_new_alarm.into());
+            claimed.alarms_that_day = claimed.alarms_that_day.min(alarms_max);
         }
         let told = &mut self.lasting.told;
         let claimed = &claim.alerted;
@@ -120,8 +120,9 @@ impl Tracker {
         }
         // We still send our own all-clear. But if the target fails first, that needs a new alarm.
         let is_early_all_clear = told.alerted.is_down && !claimed.is_down;
-        told.is_unsure |=
-            is_early_all_clear && claimed.at > told.alerted.at && self.state == MonitorState::Up;
+        if is_early_all_clear && claimed.at > told.alerted.at && self.state == MonitorState::Up {
+            told.is_unsure = true;
+        }
         if is_adopted && let Some(alerter) = alerter {
             alerter.on_sent_by_other();
         }
@@ -151,7 +152,7 @@ impl Tracker {
         } else {
             homes.has_offered(&self.owner)
         };
-        *from == self.owner || self.lasting.job.key.is_none() && !is_key_coming
+        *from == self.owner || (self.lasting.job.key.is_none() && !is_key_coming)
     }
 
     fn on_proof(

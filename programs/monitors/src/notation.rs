@@ -26,7 +26,7 @@ pub fn clean_name(typed: &str) -> String {
 
 fn is_stray_mark(character: char) -> bool {
     let is_joiner = matches!(character, '\u{200c}' | '\u{200d}');
-    !is_joiner && (is_invisible(character) || is_active(character) && !character.is_control())
+    !is_joiner && (is_invisible(character) || (is_active(character) && !character.is_control()))
 }
 
 /// Parses a time such as `90s`, `1h30m` or `2 weeks`.
@@ -177,7 +177,9 @@ impl MaintenanceWindow {
         }
         let (start, end) = text.rsplit_once('-')?;
         let (cron, from) = parse_weekly_start(start.trim())?;
-        Some(MaintenanceWindow { cron, seconds: (parse_clock(end)? + DAY - from - 1) % DAY + 1 })
+        // The window may pass midnight, and equal times mean a whole day.
+        let seconds = (parse_clock(end)? + DAY - from - 1) % DAY + 1;
+        Some(MaintenanceWindow { cron, seconds })
     }
 
     /// The window as days and two times of day, if it can be written so.

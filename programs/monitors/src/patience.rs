@@ -37,12 +37,13 @@ impl Tracker {
         let mut witnesses =
             results.filter(|(_, heard)| heard.is_up() != is_down && heard.at >= end);
         // Of two homes, one that sees the target work is enough, as it is for the verdict.
-        let needed = if self.probers.len() > 1 + usize::from(!is_down) { 2 } else { 1 };
+        let probers_for_two = if is_down { 2 } else { 3 };
+        let needed = if self.probers.len() >= probers_for_two { 2 } else { 1 };
         let has_lasted = self.definition.is_job()
             || self.patience_ms() == 0
             || witnesses.clone().count() >= needed
-            || now.since(end) >= SECOND_RESULT_MS_MAX
-                && witnesses.any(|(home, _)| home == own_key || *home == self.owner);
+            || (now.since(end) >= SECOND_RESULT_MS_MAX
+                && witnesses.any(|(home, _)| home == own_key || *home == self.owner));
         self.lasting.patience.is_waiting = !has_lasted;
     }
 

@@ -46,7 +46,7 @@ const CHECK_BURST: u64 = 2;
 pub(crate) struct ProbeSchedule {
     running: BTreeMap<MonitorId, RunningProbe>,
     hosts: HostAllowances,
-    /// For each owner: when one of its targets has last gone down or come back, and which of both.
+    /// For each owner: when one of its targets has last changed state, and whether it went down.
     last_transition: BTreeMap<PublicKey, (Timestamp, bool)>,
     last_ticket: u64,
     /// The start of our newest successful probe of a public target.
@@ -160,7 +160,9 @@ impl ProbeSchedule {
         }
         let share = (tracker.owner, tracker.host_owner_count);
         let host = tracker.definition.check.host()?;
-        if !is_own && !self.hosts.spend(now, share, host, cause != ProbeCause::Routine) {
+        let may_use_reserve = cause != ProbeCause::Routine;
+        let is_allowed = is_own || self.hosts.spend(now, share, host, may_use_reserve);
+        if !is_allowed {
             let (_, turn) = present_turn(now, tracker);
             let last_passed = tracker.passed.insert(homes.own_key, turn);
             if last_passed != Some(turn) {

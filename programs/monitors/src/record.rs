@@ -3,7 +3,7 @@
 //! An older member ignores the settings that it does not know, and would alarm in the middle of a
 //! maintenance window. A record that it cannot parse would be no better, since it would go on with
 //! the monitor's previous definition. So a monitor with newer settings is written as paused, and
-//! the key `runs_from` says from which version of the settings on a reader runs it all the same.
+//! the key `runs_from` names the first version of the settings whose members run it anyway.
 
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::PublicKey;

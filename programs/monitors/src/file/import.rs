@@ -28,7 +28,7 @@ pub struct ImportPlan {
     pub outcomes: Vec<ImportedMonitor>,
     /// The monitors with a new host, of which the file does not say whether it is in the home.
     pub unplaced: Vec<Definition>,
-    /// The names of the monitors of which it does say that.
+    /// The names of the monitors for which the file says whether their host is in the home.
     pub placed: Vec<String>,
 }
 
@@ -61,8 +61,8 @@ pub fn plan_import(
         if listed.iter().any(|(other, _)| fold_name(&other.name) == name) {
             return refuse("name", "an earlier monitor has the same name", "rename one of them");
         }
-        let old = others.iter().position(|(other, _)| fold_name(&other.name) == name);
-        let old = old.map(|at| others.remove(at));
+        let old_index = others.iter().position(|(other, _)| fold_name(&other.name) == name);
+        let old = old_index.map(|index| others.remove(index));
         let new =
             define(&wanted, old, context).map_err(|error| locate(error, section, old, context))?;
         let staying = if removes_others { &[][..] } else { &others };
@@ -168,8 +168,8 @@ fn define(
     Ok((new, secrets))
 }
 
-/// Finds the line of a refusal, which names no key: it is that of the last key without which the
-/// section is not refused for this reason.
+/// Finds the line to blame for a refusal, which names no key. The section is read again with each
+/// key left out in turn, and the last key whose absence changes the result is blamed.
 fn locate(
     error: RequestError,
     section: &Section<'_>,
