@@ -269,7 +269,8 @@ fn import(
     out.report(global.json, "monitor-import", &done, &describe::import_report(&done.monitors))?;
     out.flush()?;
     if let Ok(all) = api.fetch_json(BRIEF_LIST_PATH) {
-        warn_of_missing_setup(&all, false);
+        let expects_prober = false;
+        warn_of_missing_setup(&all, expects_prober);
     }
     Ok(())
 }

@@ -132,7 +132,8 @@ impl MonitorWorker {
     }
 
     async fn run_probe(&self, probe: Probe, queue: &RefCell<ProbeQueue>) {
-        self.add_result(&self.outcomes, (probe.ticket, prober::run(&probe).await));
+        let outcome = prober::run(&probe).await;
+        self.add_result(&self.outcomes, (probe.ticket, outcome));
         queue.borrow_mut().finish(probe.ticket);
         self.queues_changed.raise();
     }

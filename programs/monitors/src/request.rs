@@ -404,13 +404,17 @@ impl MonitorRequest {
             let message = "the job has both a period and a cron line";
             return Err(RequestError::new(message, "leave out one of them"));
         }
-        let every =
-            self.every_seconds.or(estimate).or(old.map(|old| old.every_seconds)).ok_or_else(
-                || RequestError::new("the job has no period", "say how often the job runs"),
-            )?;
-        let chosen = old.filter(|old| old.timeout_seconds != default_grace(old.every_seconds));
-        let grace = self.grace_seconds.or(chosen.map(|old| old.timeout_seconds));
-        let grace = grace.unwrap_or(default_grace(every));
+        let every = self.every_seconds.or(estimate).or(old.map(|old| old.every_seconds));
+        let Some(every) = every else {
+            return Err(RequestError::new("the job has no period", "say how often the job runs"));
+        };
+        let chosen_grace = match old {
+            Some(old) if old.timeout_seconds != default_grace(old.every_seconds) => {
+                Some(old.timeout_seconds)
+            }
+            _ => None,
+        };
+        let grace = self.grace_seconds.or(chosen_grace).unwrap_or(default_grace(every));
         Ok((
             require_range("the job's period", every, JOB_EVERY_SECONDS)?,
             require_range("the grace time", grace, JOB_GRACE_SECONDS)?,

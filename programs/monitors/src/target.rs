@@ -202,7 +202,8 @@ pub(crate) fn parse_server(text: &str) -> Result<(String, u16), RequestError> {
 
 /// A note for the owner if a target names a protocol of which only the port is tested.
 pub fn port_only_note(typed: &str) -> Option<&'static str> {
-    usual_port(&split_scheme(&unwrap_pasted(typed)).0?)?;
+    let (scheme, _) = split_scheme(&unwrap_pasted(typed));
+    usual_port(&scheme?)?;
     Some("only its TCP port is tested, not its protocol, login or certificate")
 }
 
@@ -305,8 +306,8 @@ fn parse_url(scheme: Option<&str>, rest: &str) -> Result<ParsedTarget, RequestEr
     // In `anna:12/34@example.org` the password would pass for a port and a path, and be published.
     // But nobody's login is an IP address or `nas.lan`, and a query often holds a mail address.
     let is_surely_host = parse_host_port(address).is_some_and(|(host, port)| {
-        let is_device = host.parse::<IpAddr>().is_ok() || host.contains('.') && is_at_home(&host);
-        is_device || port.is_none() && login.is_empty()
+        let is_device = host.parse::<IpAddr>().is_ok() || (host.contains('.') && is_at_home(&host));
+        is_device || (port.is_none() && login.is_empty())
     });
     let before_values = match path.split_once('=') {
         Some((start, _)) if start.starts_with('/') && start.contains('?') => start,

@@ -202,12 +202,12 @@ impl Tracker {
     /// Whether a recent result contradicts the state, and some home has yet to probe after it.
     pub(crate) fn is_awaiting_confirmation(&self, now: Timestamp) -> bool {
         let Some(at) = self.findings.latest(self.lasting.incident.is_some()) else { return false };
-        now.since(at) < CONFIRMATION_MS_MAX
-            && (self.probers.len() == 1
-                || self
-                    .probers
-                    .iter()
-                    .any(|home| self.findings.0.get(home).is_none_or(|heard| heard.at < at)))
+        let is_unconfirmed = self.probers.len() == 1
+            || self
+                .probers
+                .iter()
+                .any(|home| self.findings.0.get(home).is_none_or(|heard| heard.at < at));
+        now.since(at) < CONFIRMATION_MS_MAX && is_unconfirmed
     }
 
     /// Forgets or corrects all that depends on the clock having run steadily.
@@ -260,7 +260,7 @@ impl Tracker {
         let mut state = self.lasting.clone();
         let is_frequent = self.definition.every_ms() < SAVED_JOB_EVERY_MS_MIN;
         let has_failed =
-            state.job.reports().failure.or(self.checkpointed_reports.failure).is_some();
+            state.job.reports().failure.is_some() || self.checkpointed_reports.failure.is_some();
         if self.definition.is_job() && is_frequent && state.incident.is_none() && !has_failed {
             state.job = state.job.outdated(self.checkpointed_reports);
         }
@@ -383,8 +383,9 @@ impl Tracker {
             let incident = self.findings.proven_incident(self.probers.len(), timeout_ms)?;
             return Some(Transition { incident, ended_at: None });
         };
-        let is_over = homes.has_caught_up(now) && self.findings.proves_recovery(self.changed_at);
-        is_over.then(|| Transition { incident: incident.clone(), ended_at: Some(now) })
+        let has_recovered =
+            homes.has_caught_up(now) && self.findings.proves_recovery(self.changed_at);
+        has_recovered.then(|| Transition { incident: incident.clone(), ended_at: Some(now) })
     }
 
     /// The first three of the owner and its helpers that can probe now. Each monitor has its own
@@ -406,7 +407,7 @@ impl Tracker {
             matches!(heard.observation.outcome, Outcome::Unable(_))
                 && now.since(heard.at) < self.definition.every_ms().min(UNABLE_MS_MAX)
         });
-        !is_unable && (offer.probes_for_others || offer.probes_own && *home == self.owner)
+        !is_unable && (offer.probes_for_others || (offer.probes_own && *home == self.owner))
     }
 
     /// Whether the job's last run has succeeded in time. The next may have started already.

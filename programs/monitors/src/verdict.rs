@@ -65,7 +65,8 @@ impl LatestObservation {
 
     fn agrees_with(&self, other: &LatestObservation, timeout_ms: u64) -> bool {
         let is_close = self.at.0.abs_diff(other.at.0) <= timeout_ms + AGREEMENT_SLACK_MS;
-        let is_known = self.observation.down_since.or(other.observation.down_since).is_some();
+        let is_known =
+            self.observation.down_since.is_some() || other.observation.down_since.is_some();
         (is_close || is_known) && self.at > other.last_up_at && other.at > self.last_up_at
     }
 }

@@ -214,9 +214,9 @@ impl MonitorsView<'_> {
         // A record that had to wait is no longer young when the probers are first chosen.
         let awaits_first_step = !tracker.calendar.is_loaded;
         let is_open = awaits_first_step
-            || probers.len() < hoped_for && age_ms < WAIT_FOR_HELPERS_MS
+            || (probers.len() < hoped_for && age_ms < WAIT_FOR_HELPERS_MS)
             || awaits_result
-            || !probers.is_empty() && tracker.state == MonitorState::Unknown;
+            || (!probers.is_empty() && tracker.state == MonitorState::Unknown);
         is_open && age_ms < FIRST_CHECK_MS && !definition.is_job() && !tracker.is_paused()
     }
 
@@ -225,7 +225,8 @@ impl MonitorsView<'_> {
     }
 }
 
-/// A board without mDNS reports [`ProbeError::System`], since older members could not read a new case.
+/// Puts a probe's error into words. A board without mDNS reports [`ProbeError::System`] for a name
+/// in `.local`, since older members could not read a new case.
 fn explain(probe_error: ProbeError, check: &Check) -> String {
     let is_local = check
         .host()

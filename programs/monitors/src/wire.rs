@@ -106,10 +106,11 @@ pub(crate) fn encode(items: &[FrameItem]) -> Vec<Vec<u8>> {
     let mut frames = Vec::new();
     let mut frame = Vec::new();
     let mut bytes = 0;
-    for (count, item) in (1..).zip(items.iter().map(codec::encode)) {
+    for (index, item) in items.iter().map(codec::encode).enumerate() {
         bytes += item.len();
         frame.push(item);
-        if count == items.len() || bytes >= FRAME_BYTES_FULL || frame.len() == FRAME_ITEMS_MAX {
+        let is_last = index + 1 == items.len();
+        if is_last || bytes >= FRAME_BYTES_FULL || frame.len() == FRAME_ITEMS_MAX {
             frames.push(codec::encode(&std::mem::take(&mut frame)));
             bytes = 0;
         }

@@ -91,21 +91,21 @@ impl<L: Log> StateChecker<'_, L> {
         // Members wait for different times, so that usually only one of them writes the mark.
         let jitter = u64::from(getrandom::u32().unwrap_or_default() % 256);
         let mut waited_ms = 0;
-        let mut marked = None;
+        let mut previous_mark = None;
         loop {
             sleep(TICK_MS).await;
             let change = self.shared.next_change();
-            let (is_due, last) = self.shared.with_quietly(|progress| {
-                let is_due =
+            let (needs_mark, latest_mark) = self.shared.with_quietly(|progress| {
+                let needs_mark =
                     progress.has_calls_since_mark && progress.report.phase == Phase::Running;
-                (is_due, progress.comparisons.back().map(|comparison| comparison.height))
+                (needs_mark, progress.comparisons.back().map(|comparison| comparison.height))
             });
-            if !is_due {
+            if !needs_mark {
                 waited_ms = 0;
-            } else if last == marked {
+            } else if latest_mark == previous_mark {
                 waited_ms += TICK_MS;
             } else {
-                marked = last;
+                previous_mark = latest_mark;
                 waited_ms = 0;
             }
             let beat_ms = self.network_info.borrow().beat_ms.max(ROOT_REQUEST_GAP_MS_MIN);
@@ -115,7 +115,7 @@ impl<L: Log> StateChecker<'_, L> {
                 self.write(Entry::Mark).await;
                 waited_ms = 0;
             }
-            if !is_due {
+            if !needs_mark {
                 change.await;
             }
         }

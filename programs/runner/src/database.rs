@@ -1,4 +1,5 @@
-//! The LMDB database of a key space, and the marker files that have a wrong state rebuilt.
+//! The LMDB database of a key space, and the marker files that tell the next start to rebuild a
+//! wrong state.
 #![allow(unsafe_code, reason = "a memory map is unsafe to open")]
 
 use std::fs::{self, File};

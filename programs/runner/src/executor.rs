@@ -97,19 +97,19 @@ impl<P: Program> Executor<P> {
         self.publish_progress();
         while let Ok(first) = inputs.recv_blocking() {
             let mut state = State::new(&database, self.machine.head.cursor.bytes)?;
-            let mut next = Some(first);
-            let mut end = Timer::after(database.tuning.commit_interval);
+            let mut next_input = Some(first);
+            let mut commit_timer = Timer::after(database.tuning.commit_interval);
             let mut after_commit = None;
-            while let Some(input) = next {
+            while let Some(input) = next_input {
                 after_commit = self.handle_input(&mut state, input)?;
                 if after_commit.is_some() || self.machine.must_commit(&state) {
                     break;
                 }
                 let timeout = async {
-                    (&mut end).await;
+                    (&mut commit_timer).await;
                     None
                 };
-                next = smol::future::block_on(timeout.or(async { inputs.recv().await.ok() }));
+                next_input = smol::future::block_on(timeout.or(async { inputs.recv().await.ok() }));
             }
 
             self.machine.commit(state)?;
@@ -167,9 +167,9 @@ impl<P: Program> Executor<P> {
                 self.reply_senders.insert(nonce, answers);
                 return Ok(None);
             }
-            ExecutorInput::Read(reader) => {
+            ExecutorInput::Read(read) => {
                 first_to_try = self.pending_reads.len();
-                self.pending_reads.push(reader);
+                self.pending_reads.push(read);
             }
             ExecutorInput::NewStream => self.machine.reset_for_new_stream(),
             ExecutorInput::NodeIsBehind => {
@@ -194,11 +194,11 @@ impl<P: Program> Executor<P> {
         }
 
         if self.has_caught_up {
-            for mut reader in self.pending_reads.split_off(first_to_try) {
+            for mut read in self.pending_reads.split_off(first_to_try) {
                 let is_done =
-                    StateMachine::<P>::read(state, |state| reader(state, self.completed_height))??;
+                    StateMachine::<P>::read(state, |state| read(state, self.completed_height))??;
                 if !is_done {
-                    self.pending_reads.push(reader);
+                    self.pending_reads.push(read);
                 }
             }
         } else if self.pending_reads.len() > PENDING_READS_MAX {
@@ -253,8 +253,8 @@ impl<P: Program> Executor<P> {
 
     /// Starts to hash the committed state on another thread, while calls continue.
     fn start_hashing(&mut self, database: &Database, makes_snapshot: bool) -> Result<(), Fault> {
-        if !makes_snapshot && self.hash_thread.as_ref().is_some_and(|thread| !thread.is_finished())
-        {
+        let is_hashing = self.hash_thread.as_ref().is_some_and(|thread| !thread.is_finished());
+        if is_hashing && !makes_snapshot {
             return Ok(());
         }
         self.join_hash_thread();

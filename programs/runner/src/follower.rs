@@ -44,19 +44,20 @@ pub(crate) struct LogFollower<'a, L> {
 impl<L: Log> LogFollower<'_, L> {
     /// Follows the topic until the future is dropped, and reconnects after each failure.
     pub(crate) async fn run(mut self, topic: &str) {
-        let mut last = None;
+        let mut last_error = None;
         loop {
-            last = Some(self.connect(topic, last).await);
+            last_error = Some(self.connect(topic, last_error).await);
             Timer::after(RECONNECT_PAUSE).await;
         }
     }
 
-    /// Makes one attempt to follow the topic, and returns the error that ends it. `last` is the
-    /// error of the previous attempt.
-    pub(crate) async fn connect(&mut self, topic: &str, last: Option<Error>) -> Error {
-        let needs_snapshot = last == Some(Error::Gone);
+    /// Makes one attempt to follow the topic, and returns the error that ends it. `last_error` has
+    /// ended the previous attempt.
+    pub(crate) async fn connect(&mut self, topic: &str, last_error: Option<Error>) -> Error {
+        let needs_snapshot = last_error == Some(Error::Gone);
+        let starts_empty = self.position.after.is_none() && last_error.is_none();
         let mut restored = Ok(());
-        if needs_snapshot || self.position.after.is_none() && last.is_none() {
+        if needs_snapshot || starts_empty {
             restored = self.restore_snapshot(needs_snapshot).await;
         }
         if needs_snapshot && let Err(error) = restored {
@@ -65,7 +66,7 @@ impl<L: Log> LogFollower<'_, L> {
             Timer::after(self.retry_pause).await;
         }
         let error = match self.check_state_matches_chain().await {
-            Ok(()) => self.follow(topic, last.is_some()).await,
+            Ok(()) => self.follow(topic, last_error.is_some()).await,
             Err(error) => error,
         };
         match &error {

@@ -157,8 +157,8 @@ impl FuelBudget {
             (&mut self.all, RefillPolicy::for_large_budget(fuel_per_ms)),
             (&mut self.extra, SMALL_BUDGET),
         ] {
-            let due = passed_ms.saturating_mul(refill.per_ms);
-            *balance = balance.saturating_add_unsigned(due).min(refill.capacity);
+            let accrued = passed_ms.saturating_mul(refill.per_ms);
+            *balance = balance.saturating_add_unsigned(accrued).min(refill.capacity);
         }
         self.at_ms = self.at_ms.max(block_time_ms);
     }

@@ -300,9 +300,9 @@ impl<P: Program> BatchRunner<'_, P> {
             }
             budget.pay(price, allowance);
         }
-        let result = if signature
-            .is_some_and(|signature| !signature.is_valid_for(&head.cursor.topic, group))
-        {
+        let is_forged =
+            signature.is_some_and(|signature| !signature.is_valid_for(&head.cursor.topic, group));
+        let result = if is_forged {
             Ok(GroupResult::Taken)
         } else {
             let key = signature.map(|signature| signature.key);
@@ -332,10 +332,10 @@ impl<P: Program> BatchRunner<'_, P> {
         }
 
         let allowance = fuel::call_fuel_allowance(bytes.len(), P::FUEL_PER_BYTE);
-        let extra = account.budget.check_may_exceed_allowance();
-        let limit = if extra.is_ok() { CALL_FUEL_MAX } else { allowance };
+        let small_budget_check = account.budget.check_may_exceed_allowance();
+        let limit = if small_budget_check.is_ok() { CALL_FUEL_MAX } else { allowance };
         state.meter = FuelMeter::new(limit, P::TOO_COSTLY);
-        state.meter.allows_prepaid = extra.is_ok();
+        state.meter.allows_prepaid = small_budget_check.is_ok();
         state.caller =
             Caller::Member { stored: account.stored + parts::stored_bytes(state, sender)? };
 
@@ -346,7 +346,7 @@ impl<P: Program> BatchRunner<'_, P> {
         account.budget.pay(state.meter.used() + wasted, allowance);
         account.charge_size_change(state, sender, before)?;
         state.set_savepoint();
-        Ok(match extra {
+        Ok(match small_budget_check {
             Err(wait) if state.meter.out_of_fuel_refusal().is_some() => Err(wait),
             Ok(()) | Err(_) => Ok(outcome),
         })

@@ -209,10 +209,9 @@ impl Log for Node {
                 deliver(news).await;
             }
         };
-        self.stream_topic(topic, after, false, deliver)
-            .await
-            .err()
-            .unwrap_or_else(node_stopped_error)
+        let with_chain = false;
+        let ended = self.stream_topic(topic, after, with_chain, deliver).await;
+        ended.err().unwrap_or_else(node_stopped_error)
     }
 
     async fn follow_chain(
@@ -221,10 +220,9 @@ impl Log for Node {
         after: Option<&str>,
         deliver: impl AsyncFnMut(ChainStreamItem),
     ) -> Error {
-        self.stream_topic(topic, after, true, deliver)
-            .await
-            .err()
-            .unwrap_or_else(node_stopped_error)
+        let with_chain = true;
+        let ended = self.stream_topic(topic, after, with_chain, deliver).await;
+        ended.err().unwrap_or_else(node_stopped_error)
     }
 
     async fn locate(&self, height: u64) -> Result<FinalBlockLookup, Error> {

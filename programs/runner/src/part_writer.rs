@@ -49,12 +49,14 @@ impl<L: Log> PartWriter<'_, L> {
     }
 
     async fn write(&self, entry: Entry) -> Result<Vec<u8>, Error> {
-        let parts = entry.split(getrandom::u64().map_err(unavailable)?);
-        let mut next = 0;
+        let entry_id = getrandom::u64().map_err(unavailable)?;
+        let parts = entry.split(entry_id);
+        let mut start = 0;
         loop {
-            let end = parts.len().min(next + self.wait_for_quota().await);
-            let reply = self.write_parts(&parts[next..end]).await?;
-            next = match reply {
+            let allowed_parts = self.wait_for_quota().await;
+            let end = parts.len().min(start + allowed_parts);
+            let reply = self.write_parts(&parts[start..end]).await?;
+            start = match reply {
                 Ok(Ok(_)) if end < parts.len() => end,
                 // The key space has dropped the earlier parts.
                 Ok(Err(Error::Gone)) => 0,

@@ -56,7 +56,7 @@ pub(crate) fn add(
 ) -> Result<Arrival, Fault> {
     let member = member.as_bytes();
     let continues =
-        find(state, member)?.is_some_and(|entry| (entry.id, entry.parts) == (part.id, part.number));
+        find(state, member)?.is_some_and(|entry| entry.id == part.id && entry.parts == part.number);
     let bytes = usize::from(part.number) * PART_PAYLOAD_BYTES + part.bytes.len();
     let is_valid = (continues || part.number == 0)
         && (part.is_last || part.bytes.len() == PART_PAYLOAD_BYTES)

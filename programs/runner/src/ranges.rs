@@ -113,7 +113,7 @@ pub(crate) fn run_group(
     let claim = sender.map(|sender| RangeOwnership::load(state, &key, sender)).transpose()?;
     let is_full = *bytes >= GATEWAY_RANGES_BYTES_MAX
         || claim.as_ref().is_some_and(|(_, paid)| *paid >= RANGE_BYTES_PER_MEMBER_MAX);
-    if group.calls.len() > GROUP_MAX || range.is_none() && is_full {
+    if group.calls.len() > GROUP_MAX || (range.is_none() && is_full) {
         return Ok(Ok(GroupResult::Full));
     }
 
@@ -126,7 +126,7 @@ pub(crate) fn run_group(
 
     let mut outcomes: Vec<Outcome> =
         range.last.iter().take(group.calls.len()).map(|(_, outcome)| outcome.clone()).collect();
-    let mut results: usize = outcomes.iter().map(Outcome::bytes).sum();
+    let mut result_bytes: usize = outcomes.iter().map(Outcome::bytes).sum();
     let mut wait = None;
     let first_new = range.next;
     for call in group.calls.iter().skip(range.last.len()) {
@@ -137,8 +137,8 @@ pub(crate) fn run_group(
                 break;
             }
         };
-        results += outcome.bytes();
-        let is_too_long = results > STORED_RESULT_BYTES_MAX || is_full;
+        result_bytes += outcome.bytes();
+        let is_too_long = result_bytes > STORED_RESULT_BYTES_MAX || is_full;
         let mut remembered = outcome.clone().unless(is_too_long);
         if is_too_long
             && sender.is_some()
@@ -149,7 +149,7 @@ pub(crate) fn run_group(
         }
         range.last.push((digest(call), remembered));
         range.next += 1;
-        outcomes.push(outcome.unless(results > RETURNED_RESULT_BYTES_MAX));
+        outcomes.push(outcome.unless(result_bytes > RETURNED_RESULT_BYTES_MAX));
     }
 
     let has_run = range.next > first_new;
@@ -160,7 +160,7 @@ pub(crate) fn run_group(
         new_bytes = row.len() as u64;
         *bytes = (*bytes + new_bytes).saturating_sub(old_bytes);
     }
-    let has_changed = has_run || old_bytes > 0 && range_key != signer;
+    let has_changed = has_run || (old_bytes > 0 && range_key != signer);
     if has_changed && let Some((RangeOwnership { payer, bytes: before, .. }, paid)) = claim {
         let bytes = CHARGED_BYTES_PER_RANGE_MIN.max(new_bytes);
         accounts::put(state, RANGE_USAGE_PREFIX, payer.as_bytes(), &(paid + bytes - before))?;
@@ -185,7 +185,7 @@ fn check_sequence(
     range_key: Option<[u8; 32]>,
     signer: Option<[u8; 32]>,
 ) -> Result<(), GroupResult> {
-    if range.owner != group.owner || range_key.is_some() && range_key != signer {
+    if range.owner != group.owner || (range_key.is_some() && range_key != signer) {
         return Err(GroupResult::Taken);
     }
     let known = range.next.checked_sub(group.first).ok_or(GroupResult::Gap)?;

@@ -50,7 +50,10 @@ impl Write for HashingWriter {
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.file.iter().try_for_each(File::sync_all)
+        match &self.file {
+            Some(file) => file.sync_all(),
+            None => Ok(()),
+        }
     }
 }
 

@@ -134,7 +134,8 @@ impl<'a> State<'a> {
     /// fills the space does not lock the others out.
     pub fn has_room(&self, limit: u64, reserve: u64) -> bool {
         let is_modest = matches!(self.caller, Caller::Member { stored } if stored < limit / 4);
-        self.total_row_bytes < limit + if is_modest { reserve } else { 0 }
+        let usable_reserve = if is_modest { reserve } else { 0 };
+        self.total_row_bytes < limit + usable_reserve
     }
 
     /// Charges for work other than reading and writing rows. Fails if the call exceeds its limit.
@@ -248,10 +249,10 @@ impl<'a> State<'a> {
         }
         let before = self.total_row_bytes;
         self.set_or_delete_in(Table::Rows, key, value)?;
-        let new = row_bytes(key, value);
-        let old = usize::try_from((before + new as u64).saturating_sub(self.total_row_bytes))
-            .unwrap_or(0);
-        self.meter.spend(fuel::write_cost(old + new))
+        let new_bytes = row_bytes(key, value);
+        let old_bytes = (before + new_bytes as u64).saturating_sub(self.total_row_bytes);
+        let old_bytes = usize::try_from(old_bytes).unwrap_or(0);
+        self.meter.spend(fuel::write_cost(old_bytes + new_bytes))
     }
 
     fn replace_without_undo(

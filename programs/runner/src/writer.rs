@@ -1,7 +1,8 @@
 //! Packs the calls of this member's clients into records, and has them written.
 //!
 //! One request is in flight at a time. A block costs far more than a call, and clients that just
-//! got their results will call again. So each request briefly waits for as many calls as the last.
+//! got their results will call again. So before each request the writer waits briefly, until as
+//! many calls are queued as the previous request had.
 //!
 //! Urgent calls have a queue and a writer of their own, so they never wait behind other calls.
 
@@ -152,7 +153,7 @@ fn fill_batch(
     let mut bytes = 0;
     while let Some((entry, answer)) = next.take() {
         let total = bytes + entry.bytes();
-        let fits = bytes == 0 || total <= CALL_BYTES_MAX && budget.fits(total);
+        let fits = bytes == 0 || (total <= CALL_BYTES_MAX && budget.fits(total));
         if !fits {
             *next = Some((entry, answer));
             break;

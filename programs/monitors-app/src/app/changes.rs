@@ -49,7 +49,7 @@ pub(super) async fn commit(
         let message = format!("the monitor's secrets cannot be saved: {error}");
         ApiError::storage_failed(message, "see `hypernode check`")
     })?;
-    let writes = texts.iter().cloned().map(write_order).collect();
+    let writes = texts.iter().cloned().map(write_request).collect();
     let written = writing::submit(&handle.context, writes, true).await;
     let mut host = app.host()?;
     let now = handle.now().wall;
@@ -97,7 +97,7 @@ fn is_new_target(present: Option<&Check>, wanted: &Check) -> bool {
 }
 
 /// The request to write a record of the monitors' topic.
-pub(super) fn write_order(content: String) -> WriteRequest {
+pub(super) fn write_request(content: String) -> WriteRequest {
     WriteRequest { topic: MONITORS_TOPIC.to_owned(), content, number: None, key: None }
 }
 

@@ -47,7 +47,8 @@ pub(super) async fn import(request: &ApiRequest<'_>) -> ApiResult {
         }
     }
 
-    let (written, postponed) = changes.split_at(commit_within_quota(request, &changes).await?);
+    let written_count = commit_within_quota(request, &changes).await?;
+    let (written, postponed) = changes.split_at(written_count);
     for monitor in &mut outcomes {
         let is_written = written.iter().any(|change| change.name() == monitor.name);
         let answer = if is_written { answer_for(&monitor.name) } else { None };

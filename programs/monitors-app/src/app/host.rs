@@ -279,7 +279,8 @@ pub(crate) fn member_name(node: &Node, key: &PublicKey) -> Option<String> {
     is_member.then(|| title(state.name_of(&address), &address.to_string()))
 }
 
-/// Those of the owners to whom this board may write: its own, and those that it is a watcher of.
+/// The owners that this board may alert, with their watchers: its own owner, and the owners for
+/// whom it is a watcher.
 fn recipients(node: &Node, owners: &BTreeSet<PublicKey>) -> BTreeMap<PublicKey, WatcherAssignment> {
     owners.iter().filter_map(|owner| Some((*owner, request_of(node, owner)?))).collect()
 }

@@ -29,7 +29,7 @@ use hypernode_node::http::api::{
     ApiContext, ApiError, ApiRequest, ApiResult, HttpExchange, RawResult, lookup, ok, writing,
 };
 
-use super::changes::{commit, request_context, write_order};
+use super::changes::{commit, request_context, write_request};
 use super::host::member_name;
 use super::worker_link::POLL_MS;
 use super::{MonitorsApp, file_routes, placement};
@@ -192,10 +192,11 @@ async fn exchange_work(request: &ApiRequest<'_>) -> ApiResult {
         request.mark_long_lived()?;
         loop {
             let work = app.host()?.worker.take();
-            match work {
-                Some(work) => return Ok(work),
-                None if signal.recv().await.is_err() => return Ok(Work::default()),
-                None => {}
+            if let Some(work) = work {
+                return Ok(work);
+            }
+            if signal.recv().await.is_err() {
+                return Ok(Work::default());
             }
         }
     };
@@ -241,7 +242,8 @@ fn labels(monitor: &MonitorDocument, more: &str) -> String {
 
 /// Has the core write a record of the monitors' topic, and returns its number.
 pub(super) async fn write_record(context: &ApiContext, content: String) -> Result<u64, ApiError> {
-    Ok(writing::submit(context, vec![write_order(content)], false).await?.first_number())
+    let written = writing::submit(context, vec![write_request(content)], false).await?;
+    Ok(written.first_number())
 }
 
 /// The documents of the monitors that `is_wanted` accepts, ours first.

@@ -44,11 +44,13 @@ impl NewestDefinitions {
     fn apply(&mut self, record: Option<MonitorRecord>, is_ours: bool) {
         match record {
             Some(MonitorRecord::Set(definition)) => {
-                self.0.insert(definition.name.to_lowercase(), (definition, is_ours))
+                self.0.insert(definition.name.to_lowercase(), (definition, is_ours));
             }
-            Some(MonitorRecord::Remove(name)) => self.0.remove(&name.to_lowercase()),
-            Some(MonitorRecord::Incidents(_)) | None => None,
-        };
+            Some(MonitorRecord::Remove(name)) => {
+                self.0.remove(&name.to_lowercase());
+            }
+            Some(MonitorRecord::Incidents(_)) | None => {}
+        }
     }
 }
 

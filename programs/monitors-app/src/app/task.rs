@@ -142,8 +142,8 @@ impl MonitorTask {
         if now < self.next_write {
             return;
         }
-        let next = self.app.host().ok().and_then(|host| host.machine.next_incident_record());
-        let Some((text, count)) = next else { return };
+        let record = self.app.host().ok().and_then(|host| host.machine.next_incident_record());
+        let Some((text, count)) = record else { return };
         match (write_record(&self.handle.context, text).await, self.app.host()) {
             (Ok(_), Ok(mut host)) => host.machine.on_reports_written(count),
             _ => self.next_write = now.plus(WRITE_RETRY_MS),

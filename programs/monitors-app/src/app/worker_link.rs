@@ -32,8 +32,8 @@ impl WorkerLink {
         }
     }
 
-    /// Notes that a worker begins a poll. Returns false for the node's own one while the owner's
-    /// runs, which may have a better way to send messages.
+    /// Notes that a worker begins a poll. Returns false for the node's fallback worker while the
+    /// owner runs a worker too, since that one may have a better way to send messages.
     pub(crate) fn admit(&mut self, now: Monotonic, is_fallback: bool) -> bool {
         if is_fallback && !self.needs_fallback(now) {
             return false;

@@ -313,7 +313,10 @@ impl ChangeMonitor {
 /// grace time. That default cannot grow, since exported files leave it out. So we ask for an hour
 /// more, as the page does. A job with a cron line follows the local time, and needs no more.
 fn suggest_grace(action: MonitorAction, period_seconds: Option<u32>) -> Option<u32> {
-    (action == MonitorAction::Add && period_seconds? >= 86_400).then_some(2 * 3_600)
+    if action != MonitorAction::Add {
+        return None;
+    }
+    (period_seconds? >= 86_400).then_some(2 * 3_600)
 }
 
 /// The value of a setting that has the switches `--NAME` and `--no-NAME`.

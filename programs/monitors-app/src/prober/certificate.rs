@@ -40,8 +40,9 @@ impl Certificate {
     /// so, renews a leaf with a third of its life left, and an intermediate with a fifth.
     fn awaits_renewal(&self, now: Timestamp) -> bool {
         let lifetime = self.ends.since(self.starts);
+        let late_divisor = if self.is_leaf { 4 } else { 8 };
         AUTOMATIC_LIFETIMES_MS.iter().any(|lifetimes| lifetimes.contains(&lifetime))
-            && self.ends.since(now) > lifetime / if self.is_leaf { 4 } else { 8 }
+            && self.ends.since(now) > lifetime / late_divisor
     }
 }
 

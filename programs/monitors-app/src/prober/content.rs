@@ -1,10 +1,10 @@
-//! Holds the body of an answer against what its owner expects.
+//! Compares the body of an answer with what the monitor's owner expects.
 //!
 //! People copy a keyword from what their browser shows, or from the page's source. So both are
 //! searched, in the page's own encoding. Many probes run at once, so a page is searched in
 //! overlapping blocks, and only JSON is kept whole.
 //!
-//! Upper and lower case differ. A page that is longer than the 4 MiB which are searched cannot show
+//! The search is case-sensitive. A page that is longer than the 4 MiB which are searched cannot show
 //! that a keyword is absent, so it counts as down. A JSON answer may have 1 MiB, and the value `1`
 //! matches `1`, `1.0` and `"1"`.
 
@@ -102,7 +102,8 @@ impl<'a> BodyReader<'a> {
         }
         // Browsers guess an encoding that is not declared. These two are nearly all of that.
         let declared = self.encoding.unwrap_or(WINDOWS_1252);
-        for encoding in [UTF_8].into_iter().chain((declared != UTF_8).then_some(declared)) {
+        let second_encoding = if declared == UTF_8 { None } else { Some(declared) };
+        for encoding in [UTF_8].into_iter().chain(second_encoding) {
             let (source, _) = encoding.decode_without_bom_handling(&self.block);
             let shown = shown_text(&source);
             let has =
@@ -151,7 +152,7 @@ impl<'a> BodyReader<'a> {
 /// Whether two values are equal, where `1` equals `1.0`.
 fn is_same_value(typed: &Value, found: &Value) -> bool {
     let has_fraction = typed.is_f64() || found.is_f64();
-    typed == found || has_fraction && typed.as_f64() == found.as_f64()
+    typed == found || (has_fraction && typed.as_f64() == found.as_f64())
 }
 
 /// The encoding that a `Content-Type` or a tag names.

@@ -72,9 +72,8 @@ impl Cookie {
 
     fn is_for_host(&self, url: &Url) -> bool {
         let subdomain = url.domain().and_then(|domain| domain.strip_suffix(&self.domain));
-        url.host_str() == Some(&self.domain)
-            || self.includes_subdomains
-                && subdomain.is_some_and(|subdomain| subdomain.ends_with('.'))
+        let is_subdomain = subdomain.is_some_and(|subdomain| subdomain.ends_with('.'));
+        url.host_str() == Some(&self.domain) || (self.includes_subdomains && is_subdomain)
     }
 
     fn is_for(&self, url: &Url) -> bool {

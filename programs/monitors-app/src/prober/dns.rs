@@ -67,7 +67,8 @@ impl DnsCheck<'_> {
     }
 
     async fn ask(&self, server: SocketAddr, hides_home: bool) -> StepResult<Duration> {
-        let mut query = Packet::new_query(u16::from_be_bytes(random::bytes().map_err(own_fault)?));
+        let query_id = u16::from_be_bytes(random::bytes().map_err(own_fault)?);
+        let mut query = Packet::new_query(query_id);
         query.set_flags(PacketFlag::RECURSION_DESIRED);
         let name = Name::new_unchecked(self.name);
         let kind = wire_type(self.record);

@@ -122,7 +122,7 @@ impl WebCheck<'_> {
 /// Whether `url` has the origin of `first`, or is the same host's way from HTTP to HTTPS.
 fn is_same_server(first: &Url, url: &Url) -> bool {
     let is_upgrade = (first.scheme(), url.scheme()) == ("http", "https");
-    url.origin() == first.origin() || is_upgrade && url.host() == first.host()
+    url.origin() == first.origin() || (is_upgrade && url.host() == first.host())
 }
 
 /// Whether a redirect may lead to a URL. With a password in it, a target could make us try logins.
