@@ -317,7 +317,7 @@ impl Space {
     ) -> Result<T, Error> {
         self.check_node_caught_up()?;
         let (answer, answered) = channel::bounded(1);
-        let reader = move |state: &mut State<'_>, height| {
+        let try_read = move |state: &mut State<'_>, height| {
             if answer.is_closed() {
                 return Ok(true);
             }
@@ -331,7 +331,7 @@ impl Space {
             Ok(true)
         };
         self.executor_inputs
-            .send(ExecutorInput::Read(Box::new(reader)))
+            .send(ExecutorInput::Read(Box::new(try_read)))
             .await
             .map_err(|_| self.stop_error())?;
         answered.recv().await.unwrap_or_else(|_| Err(self.stop_error()))

@@ -4,9 +4,9 @@
 //! searched, in the page's own encoding. Many probes run at once, so a page is searched in
 //! overlapping blocks, and only JSON is kept whole.
 //!
-//! The search is case-sensitive. A page that is longer than the 4 MiB which are searched cannot show
-//! that a keyword is absent, so it counts as down. A JSON answer may have 1 MiB, and the value `1`
-//! matches `1`, `1.0` and `"1"`.
+//! The search is case-sensitive. A page that is longer than the 4 MiB which are searched cannot
+//! show that a keyword is absent, so it counts as down. A JSON answer may have 1 MiB, and the value
+//! `1` matches `1`, `1.0` and `"1"`.
 
 use encoding_rs::{Encoding, UTF_8, WINDOWS_1252};
 use hypernode_monitors::definition::JsonValue;
