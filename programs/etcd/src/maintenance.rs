@@ -221,14 +221,12 @@ impl Service {
 
     /// Returns whether all these checks pass, and the report in etcd's form.
     async fn run_checks(&self, checks: &[&str], is_verbose: bool) -> (bool, String) {
-        let local_fault = self.ill_health(/* needs_quorum */ false, /* needs_space */ false).await;
+        let local_fault = self.ill_health(false, false).await;
         let mut is_healthy = true;
         let mut report = String::new();
         for &check in checks {
             let fault = match &local_fault {
-                None if check == QUORUM_CHECK => {
-                    self.ill_health(/* needs_quorum */ true, /* needs_space */ false).await
-                }
+                None if check == QUORUM_CHECK => self.ill_health(true, false).await,
                 fault => fault.clone(),
             };
             is_healthy &= fault.is_none();

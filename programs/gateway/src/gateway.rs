@@ -74,13 +74,13 @@ pub struct Ticket {
 impl Gateway {
     /// Opens the journal, and resumes sending its calls. No member needs to be reachable yet.
     pub fn open(options: Options) -> Result<Gateway, Error> {
-        Gateway::start(options, /* is_journal_trusted */ false)
+        Gateway::start(options, false)
     }
 
     /// Like [`Gateway::open`], but takes back the numbers that a member has used before the range
     /// had a key. If the directory is a backup, writes may run twice.
     pub fn open_and_reclaim_range(options: Options) -> Result<Gateway, Error> {
-        Gateway::start(options, /* is_journal_trusted */ true)
+        Gateway::start(options, true)
     }
 
     #[allow(clippy::disallowed_methods, reason = "its disk must not hold up the caller")]

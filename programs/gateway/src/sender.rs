@@ -198,7 +198,7 @@ impl<'a> Worker<'a> {
                 self.check_not_restored(range, &at_start).await?;
             }
             self.renewals.set_held_up(!group.calls.iter().all(|call| Store::is_urgent(call)));
-            match self.send_group(&group, /* should_sign */ true).await {
+            match self.send_group(&group, true).await {
                 GroupResult::All(outcomes) => self.confirm(group.first, outcomes)?,
                 // Two coordinators have given out the same number.
                 GroupResult::Taken if group.first == 0 => {
@@ -231,12 +231,10 @@ impl<'a> Worker<'a> {
         let is_restored = if calls_run > head.next {
             // Before our first write, the range may turn out to be another gateway's.
             let probe = CallGroup { first: u64::MAX, ..probe };
-            head.done > 0
-                || self.send_group(&probe, /* should_sign */ true).await != GroupResult::Taken
+            head.done > 0 || self.send_group(&probe, true).await != GroupResult::Taken
         } else {
             // After a crash, only the last group can have run without our knowledge.
-            calls_run > head.done
-                && self.send_group(&probe, /* should_sign */ false).await == GroupResult::Used
+            calls_run > head.done && self.send_group(&probe, false).await == GroupResult::Used
         };
         if is_restored { Err(unexpected_call(range, head.done)) } else { Ok(()) }
     }

@@ -15,7 +15,7 @@ use hypernode_node::http::api::ApiError;
 use super::board::Board;
 use super::next::Next;
 use super::question::{Question, RescueDocument};
-use super::steps::steps_of_way;
+use super::steps::steps_of_action;
 use super::trouble::{Diagnosis, RepairAction};
 use super::{backup, is_running, new_key};
 use crate::change::last_good::review::Review;
@@ -95,7 +95,7 @@ impl ChosenAction<'_> {
             (RepairAction::NewNetwork | RepairAction::NewKey, None) => {
                 smol::block_on(new_key::plan(board, way)).map_err(to_failure)?;
             }
-            (_, None) => board.take_steps(steps_of_way(way, trouble))?,
+            (_, None) => board.take_steps(steps_of_action(way, trouble))?,
         }
 
         board.mark.update(|mark| {

@@ -21,7 +21,7 @@ use smol::lock::Mutex;
 use super::board::Board;
 use super::next::Next;
 use super::question::{Question, RescueDocument};
-use super::steps::steps_of_way;
+use super::steps::steps_of_action;
 use super::trouble::{DamagedPart, Diagnosis, RepairAction};
 use super::{backup, new_key};
 use crate::setup::restore::refuse;
@@ -79,7 +79,7 @@ impl Routes for RescueRoutes<'_> {
         match (head.uri.path(), &head.method) {
             ("/rescue", &Method::GET | &Method::HEAD) => Ok(self.state(server.is_owner(head)?)),
             ("/rescue", &Method::POST) => {
-                let request: RescueRequest = server.read_order(head, body).await?;
+                let request: RescueRequest = server.read_request(head, body).await?;
                 // As on the node, a token alone can neither take the key nor give it up.
                 let needs_password = request.way == RepairAction::Download
                     || (request.way.is_irreversible() && server.requires_password()?);
@@ -205,7 +205,7 @@ impl<'a> RescueRoutes<'a> {
             }
             _ => self
                 .board
-                .take_steps(steps_of_way(way, &trouble))
+                .take_steps(steps_of_action(way, &trouble))
                 .map_err(|failure| self.on_failure(failure)),
         };
         repaired?;

@@ -60,7 +60,7 @@ pub(super) fn steps_of_repair(repair: Repair) -> Vec<Step> {
 
 /// The steps of a button. Repairs that need more input from the owner have no steps here: the
 /// modules `backup` and `new_key` carry them out.
-pub(super) fn steps_of_way(way: RepairAction, trouble: &Diagnosis) -> &'static [Step] {
+pub(super) fn steps_of_action(way: RepairAction, trouble: &Diagnosis) -> &'static [Step] {
     match way {
         RepairAction::LastGood if trouble.part == DamagedPart::Key => &[Step::RestoreKey],
         RepairAction::LastGood if trouble.part == DamagedPart::NetworkFile => {

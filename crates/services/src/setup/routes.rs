@@ -66,13 +66,13 @@ impl Routes for SetupRoutes<'_> {
         match (head.uri.path(), &head.method) {
             ("/setup", &Method::GET | &Method::HEAD) => Ok(self.state(server.is_owner(head)?)),
             ("/setup", &Method::POST) => {
-                self.leave(server.read_order(head, body).await?)?;
+                self.leave(server.read_request(head, body).await?)?;
                 let is_owner = true;
                 Ok(self.state(is_owner))
             }
-            ("/setup/preview", &Method::POST) => preview(&server.read_order(head, body).await?),
+            ("/setup/preview", &Method::POST) => preview(&server.read_request(head, body).await?),
             ("/setup/restore", &Method::POST) => {
-                let request: RestoreRequest = server.read_order(head, body).await?;
+                let request: RestoreRequest = server.read_request(head, body).await?;
                 let password = request.password.clone();
                 let (summary, setup_request) =
                     run_in_turn(&self.decrypting, move || request.open()).await?;

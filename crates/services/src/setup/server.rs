@@ -181,7 +181,7 @@ impl<'a, R: Routes> Server<'a, R> {
     }
 
     /// Reads the body of a request, which has to come from the owner.
-    pub(crate) async fn read_order<T: DeserializeOwned>(
+    pub(crate) async fn read_request<T: DeserializeOwned>(
         &self,
         head: &Parts,
         body: Incoming,

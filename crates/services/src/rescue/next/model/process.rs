@@ -16,7 +16,7 @@ use crate::rescue::facts::{
     Origin, Requests, Role, SignState,
 };
 use crate::rescue::next::{Next, next_step};
-use crate::rescue::steps::{Step, steps_of_repair, steps_of_way};
+use crate::rescue::steps::{Step, steps_of_action, steps_of_repair};
 use crate::rescue::trouble::{DamagedPart, Diagnosis, RepairAction};
 pub(super) use node::Health;
 use node::Stop;
@@ -113,7 +113,7 @@ impl Process {
                 self.plan(Plan::Key(Key::Own))
             }
             RepairAction::Backup => self.plan(Plan::Network(Text::Whole)),
-            _ => self.take_steps(steps_of_way(way, trouble)),
+            _ => self.take_steps(steps_of_action(way, trouble)),
         };
         Some(std::mem::replace(&mut self.world, before))
     }
