@@ -74,6 +74,7 @@ pub(crate) struct FuelBudget {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct OutOfFuelError {
+    /// How long the member must wait.
     pub wait_ms: u64,
     /// Whether only expensive calls must wait.
     pub only_expensive_calls_wait: bool,

@@ -29,6 +29,7 @@ const SOCKET_FILE: &str = "socket";
 /// The address of an HTTP server.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Server {
+    /// The path of a Unix socket.
     Socket(PathBuf),
     /// The program that runs the space in this directory.
     Space(PathBuf),

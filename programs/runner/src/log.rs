@@ -72,6 +72,7 @@ pub trait Log: Send + 'static {
 /// An item of the stream that [`Log::follow`] delivers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum News {
+    /// The next final record.
     Record(Sealed),
     /// All records up to this height have come, and this member has no later ones yet.
     Through(u64),
@@ -81,12 +82,15 @@ pub enum News {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ChainStreamItem {
+    /// What [`Log::follow`] delivers too.
     News(News),
     /// The height above which the rules of 0.3 apply. It comes before any record above it.
     Switch(u64),
     /// The hash of the block whose records come next.
     Block {
+        /// The block's height.
         height: u64,
+        /// The block's hash, in hex.
         hash: String,
     },
 }
@@ -107,6 +111,7 @@ pub enum FinalBlockLookup {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Quota {
+    /// The size of the whole quota.
     pub bytes: u64,
     /// How much of it no block has used yet.
     pub bytes_left: u64,
@@ -115,6 +120,7 @@ pub struct Quota {
 }
 
 impl Quota {
+    /// A quota for which no record is waiting.
     pub fn new(bytes: u64, bytes_left: u64) -> Quota {
         Quota { bytes, bytes_left, bytes_waiting: 0 }
     }
@@ -138,25 +144,31 @@ pub struct Sealed {
     pub is_own: bool,
     /// The time of its block, in Unix milliseconds.
     pub time_ms: u64,
+    /// The record's content.
     pub text: String,
 }
 
 /// Describes a file that holds the whole state of a key space.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Snapshot {
+    /// The topic of the key space.
     pub topic: String,
-    /// The snapshot covers all records below this height. `records` is their number.
+    /// The snapshot covers all records below this height.
     pub height: u64,
+    /// The number of records that it covers.
     pub records: u64,
-    /// The length of the file. `root` is its hash, in hex.
+    /// The length of the file.
     pub bytes: u64,
+    /// The hash of the file, in hex.
     pub root: String,
 }
 
 /// The status of a key space on this member.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
+    /// The topic of the key space.
     pub topic: String,
+    /// What the key space is doing.
     pub phase: Phase,
     /// Why the key space has stopped, or what it is waiting for.
     pub reason: Option<String>,
@@ -170,12 +182,16 @@ pub struct Report {
     pub recovered_at: Option<u64>,
 }
 
-/// Our state root at a height, and the public keys of the members that agree and that disagree.
+/// A comparison of our state root with those of the other members.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Agreement {
+    /// The height at which the states were compared.
     pub height: u64,
+    /// Our state root.
     pub root: String,
+    /// The public keys of the members that agree.
     pub same: Vec<String>,
+    /// The public keys of the members that disagree.
     pub other: Vec<String>,
 }
 

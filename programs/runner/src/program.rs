@@ -47,5 +47,6 @@ pub struct Call<'a> {
     pub time_ms: u64,
     /// The Unix time of the call's block. It is within the block's slot, which may be long ago.
     pub block_time_ms: u64,
+    /// The call as its sender has encoded it.
     pub bytes: &'a [u8],
 }

@@ -46,7 +46,9 @@ const CALL_GROUP_BASE_FUEL: u64 = 40;
 /// How many calls of each range have run up to a sealed block.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Epoch {
+    /// The height of the sealed block.
     pub height: u64,
+    /// The number of calls that have run, for each range.
     pub ranges: BTreeMap<u64, u64>,
 }
 
