@@ -367,6 +367,10 @@ def test_compare_names_other_compilers_only_if_they_differ(maintainer):
     assert "yours was built with rustc 1.100.0" in said
     assert "toolchain --refresh" in said
 
+    (downloaded,) = (maintainer.home / "1").glob("*.deb")
+    downloaded.write_bytes(downloaded.read_bytes()[:-100])
+    assert "download it again" in compare_rebuilt("HYPERNODE_PUBLISHERS=/dev/null")
+
 
 def test_bridge_works_between_directories(maintainer):
     maintainer.address = lambda number: str(maintainer.home / "www" / str(number))

@@ -14,6 +14,59 @@ use crate::tidy::source::{Source, repository_at};
 const ATTRIBUTES: [&str; 8] =
     ["rename", "tag", "content", "untagged", "flatten", "transparent", "skip", "into"];
 
+/// The types that have another name in Rust than in the newest release: today's, and the release's.
+const RENAMED_TYPES: [(&str, &str); 32] = [
+    ("KeyReplacement", "ColdOrder"),
+    ("DamagedPart", "Damage"),
+    ("DialError", "DialFailure"),
+    ("WatcherAssignment", "Entrusted"),
+    ("CommandError", "Failure"),
+    ("Blame", "Fault"),
+    ("SeenMember", "Heard"),
+    ("InvitationRequest", "InvitationOrder"),
+    ("StoredJoinRequest", "Invited"),
+    ("LedgerError", "LedgerFault"),
+    ("ExportEntry", "Line"),
+    ("OwnerMessage", "Message"),
+    ("NoticeRequest", "NoticeOrder"),
+    ("ProbeError", "Obstacle"),
+    ("RegistryRequest", "Order"),
+    ("RegistryRequestKind", "OrderKind"),
+    ("RequestedRecord", "OrderedRecord"),
+    ("OwnerAlertSettings", "OwnerWishes"),
+    ("TargetError", "Problem"),
+    ("RecoveryRequest", "RecoveryOrder"),
+    ("RefusedAuthors", "Refused"),
+    ("RestartRequest", "RestartOrder"),
+    ("DiskPressure", "Room"),
+    ("TokenRequest", "TokenOrder"),
+    ("Diagnosis", "Trouble"),
+    ("DiagnosisView", "Trouble"),
+    ("BallotRequest", "VoteOrder"),
+    ("WatchRequest", "WatchOrder"),
+    ("RepairAction", "Way"),
+    ("RecoveryState", "WayBack"),
+    ("SetupRequest", "Wish"),
+    ("WriteRequest", "WriteOrder"),
+];
+
+/// The same for fields, whose keys an attribute keeps.
+const RENAMED_FIELDS: [(&str, &str); 2] = [
+    ("Difference.output(rename=\"effect\")", "Difference.effect"),
+    ("EarningCheck.seen_at(rename=\"seen_at_ms\")", "EarningCheck.seen_at_ms"),
+];
+
+/// A key of today as the release's list spells it.
+fn as_released(key: &str) -> String {
+    if let Some((_, released)) = RENAMED_FIELDS.iter().find(|(today, _)| *today == key) {
+        return (*released).to_owned();
+    }
+    let (owner, rest) = key.split_at(key.find(['(', '.']).unwrap());
+    let renamed = RENAMED_TYPES.iter().find(|(today, _)| *today == owner);
+    let owner = renamed.map_or(owner, |(_, released)| released);
+    format!("{owner}{rest}")
+}
+
 /// Such as `Report.kept` or `Health(rename_all="snake_case").Degraded`.
 fn keys(file: &Source) -> Vec<String> {
     let shipped = file.text.split("#[cfg(test)]\nmod tests").next().unwrap();
@@ -77,7 +130,8 @@ fn json_keys_of_the_newest_release_keep_their_names() {
     let mut today: Vec<String> = files.iter().filter(|it| it.is_shipped()).flat_map(keys).collect();
     today.sort();
 
-    let (released, mut left) = (listed(NEWEST, "json-keys.txt", &today), today.clone());
+    let released = listed(NEWEST, "json-keys.txt", &today);
+    let mut left: Vec<String> = today.iter().map(|key| as_released(key)).collect();
     assert!(released.len() > 1_000, "only {} keys", released.len());
     // Several types have the same name, so each key counts as often as it is listed.
     let mut take = |key: &&String| left.iter().position(|it| it == *key).map(|at| left.remove(at));
