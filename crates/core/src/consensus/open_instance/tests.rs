@@ -67,7 +67,8 @@ fn with_waiting_prepare<T>(
 /// that its sign state has from before a restart.
 fn signs_after(verdict: Verdict, before: Option<VoteRecord>) -> VoteRecord {
     with_waiting_prepare(|open, ctx, inputs| {
-        let (value, mut outcomes) = (fixture::checkpoint(SealIndex(1), 7).id(), Vec::new());
+        let value = fixture::checkpoint(SealIndex(1), 7).id();
+        let mut outcomes = Vec::new();
         open.feed_input(ctx.now, Input::Judged { value, verdict }, &mut outcomes);
 
         let (key, verifier) = (fixture::key(1), Verifier::default());

@@ -111,7 +111,8 @@ impl Fixture {
 
     fn proposal(&self, founder: u8, view: u32, byte: u8) -> Proposal {
         let checkpoint = fixture::checkpoint(SealIndex(1), byte);
-        let (position, value) = ((SealIndex(1), view, Step::Propose), Some(checkpoint.id()));
+        let position = (SealIndex(1), view, Step::Propose);
+        let value = Some(checkpoint.id());
         let vote = Vote::sign(position, value, &fixture::key(founder), &self.network, &self.theirs);
         Proposal { vote, checkpoint, prepared: None }
     }

@@ -387,7 +387,8 @@ fn halves_with_different_voters_find_their_last_common_seal() {
     let changed = voters(&test.builder.network, &[30, 31, 32, 33]);
     other.push(&test.builder, other.next("b"), Some(changed));
     (0..4).for_each(|_| other.push(&test.builder, other.next("b"), None));
-    let (mut asked, mut found) = (test.join(2, SealIndex(6)), None);
+    let mut asked = test.join(2, SealIndex(6));
+    let mut found = None;
     for due in [3, 2, 0].map(SealIndex) {
         let (peer, number, after) = asked.expect("it has newer ones");
         assert_eq!((after, &found), (due, &None), "twice as far back each time");

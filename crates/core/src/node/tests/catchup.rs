@@ -80,9 +80,11 @@ impl Server {
     }
 
     fn answer(&mut self, message: &PeerMessage) -> Vec<PeerMessage> {
-        let forged =
-            self.forged.as_mut().filter(|_| !matches!(message, PeerMessage::WantSeals { .. }));
-        let from = forged.unwrap_or(&mut self.single_node);
+        let asks_for_seals = matches!(message, PeerMessage::WantSeals { .. });
+        let from = match &mut self.forged {
+            Some(forged) if !asks_for_seals => forged,
+            _ => &mut self.single_node,
+        };
         let SingleNode { builder, disk, chain, .. } = &*from;
         vec![match message {
             PeerMessage::WantSeals { request, after } => {

@@ -107,7 +107,8 @@ impl Fixture {
         let electorate = Electorate::new(&self.builder.anchor.state.voters);
         let mut votes: Vec<_> = VOTERS
             .map(|number| {
-                let (place, value) = ((SealIndex(1), 0, Step::Prepare), Some(checkpoint.id()));
+                let place = (SealIndex(1), 0, Step::Prepare);
+                let value = Some(checkpoint.id());
                 let (network, verifier) = (&self.builder.network, &self.builder.verifier);
                 let vote = Vote::sign(place, value, &fixture::key(number), network, verifier);
                 (electorate.position(&vote.voter).expect("a founder"), vote.signature)

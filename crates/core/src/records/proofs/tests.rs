@@ -144,7 +144,8 @@ fn proof_with(founders: u16) -> (Rc<Network>, Proof) {
     let votes: Vec<_> = votes
         .map(|(at, voter)| {
             let key = keys.iter().find(|key| key.public() == voter.public_key).expect("a founder");
-            let (place, value) = ((SealIndex(1), 0, Step::Commit), Some(checkpoint.id()));
+            let place = (SealIndex(1), 0, Step::Commit);
+            let value = Some(checkpoint.id());
             (at, Vote::sign(place, value, key, &network, &verifier).signature)
         })
         .collect();

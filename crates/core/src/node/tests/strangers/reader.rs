@@ -140,7 +140,8 @@ impl Reader {
 
 /// What a driver makes of a frame, if it is valid.
 pub(super) fn input_of(peer: PeerId, frame: &[u8]) -> Option<Input> {
-    let (message, bytes) = (PeerMessage::from_frame(frame)?, u32::try_from(frame.len()).ok()?);
+    let message = PeerMessage::from_frame(frame)?;
+    let bytes = u32::try_from(frame.len()).ok()?;
     Some(Input::Received { peer, message: Rc::new(message), bytes })
 }
 
