@@ -285,7 +285,7 @@ def test_check_spends_nothing_and_names_what_will_not_work(new_coin):
     coin = new_coin
     coin.fund("payer", 2)
     report = coin.ask("check", wallet="payer")
-    assert report["coin"] == "111,58,rltc"
+    assert (report["coin"], report["console"]) == ("111,58,rltc", "many-wallets")
     commands = "follow", "register", "change", "holdings", "lock", "leave", "pay", "psbt"
     assert {report[command] for command in commands} == {"works"}
     assert coin.call("getrawmempool") == coin.call("listlockunspent", wallet="payer") == []

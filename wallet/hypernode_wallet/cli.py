@@ -13,7 +13,7 @@ from .base.network import Network
 from .coin.coins import connect
 from .coin.rpc import Rpc
 from .commands.check import PLANNED_NETWORK, CheckFailure, check
-from .commands.common_flags import read_access, read_fees
+from .commands.common_flags import read_desktop_access, read_fees
 from .commands.flags import add_commands
 from .commands.payout_commands import PAYOUT_COMMANDS, run_payout_command, tell_node
 from .holder.change import change
@@ -70,7 +70,7 @@ def run_command(given: argparse.Namespace) -> Json:
         return relock(RelockOptions(given.file, given.conf, given.chain, given.folder, given.after_block))
 
     network = PLANNED_NETWORK if given.network is None else Network.read(given.network)
-    return run_on_bitcoin(given, network, connect(read_access(given), network))
+    return run_on_bitcoin(given, network, connect(read_desktop_access(given), network))
 
 
 def run_on_bitcoin(given: argparse.Namespace, network: Network, rpc: Rpc) -> Json:

@@ -10,7 +10,7 @@ from hypernode_wallet.commands.flags import add_commands
 from model.holder import FIRST, NETWORK, SECOND, STRANGER, CoinNode, Computer
 
 # These choose the coin's node, the network and the form of the output, before a command begins.
-SHARED = {"-h", "--help", "--json", "--network", "--rpc", "--cookie", "--wallet"}
+SHARED = {"-h", "--help", "--json", "--network", "--rpc", "--cookie", "--folder", "--wallet"}
 SENDING = {"--to": [STRANGER], "--psbt": ["FILE"], "--dry-run": [], "--fee-rate": ["7"], "--max-fee": ["0.0001"]}
 SENDING |= {"--raise-fee": []}
 REGISTERING = {"--reward": [STRANGER], "--weight": ["3"], "--change": [STRANGER]}

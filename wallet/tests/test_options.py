@@ -14,6 +14,7 @@ from hypernode_wallet.base.network import Network
 from hypernode_wallet.cli import parse_command_line
 from hypernode_wallet.coin.coins import locate_node, require_same_coin
 from hypernode_wallet.coin.fees import Fees
+from hypernode_wallet.commands.common_flags import read_desktop_access
 from hypernode_wallet.commands.payout_commands import read_autopay, read_set_up
 from hypernode_wallet.payouts.plan import Basis, Change, Plan, Price
 from hypernode_wallet.timer.options_file import list_autopay_words
@@ -54,6 +55,11 @@ class Defaults(unittest.TestCase):
 
     def test_coin_is_never_guessed(self):
         self.assertRaisesRegex(Failure, "--rpc", locate_node, NEW_FORM, None, None)
+
+    def test_folder_names_the_conf_of_a_fork(self):
+        for folder, conf in ("Vertcoin", "vertcoin.conf"), ("DashCore", "dash.conf"):
+            given = parse_command_line(["holdings", "--network", LINE, "--folder", folder])
+            self.assertEqual(read_desktop_access(given).cookie, self.folder / conf)
 
     def test_default_login_is_for_no_other_server(self):
         for url in "127.0.0.2:9332", "127.0.0.1:7":

@@ -77,7 +77,7 @@ def locate_node(network: Network, url: str | None, cookie: Path | None) -> Rpc:
         raise Failure(f"say where the coin's node is, and where its login is. For Litecoin that is: {example}")
 
     cookie = cookie and cookie.expanduser()
-    folder = cookie.parent if cookie else find_data_folder(coin)
+    folder = cookie.parent if cookie else find_data_folder(coin.folder)
     conf = Conf.read(cookie if cookie and is_conf(cookie) else folder / f"{network.coin}.conf")
     host, port = conf.find_server()
     if port is None:
@@ -91,13 +91,18 @@ def locate_node(network: Network, url: str | None, cookie: Path | None) -> Rpc:
     return rpc.for_wallet(conf.get("rpcwallet")) if conf.find("rpcwallet") and not rpc.url.path.strip("/") else rpc
 
 
-def find_data_folder(coin: KnownCoin) -> Path:
+def find_conf(folder_name: str) -> Path:
+    """The .conf of a fork in its usual place. Dash has dash.conf in DashCore, and so do its forks."""
+    return find_data_folder(folder_name) / f"{folder_name.lower().removesuffix('core')}.conf"
+
+
+def find_data_folder(name: str) -> Path:
     if sys.platform == "win32":
-        roaming, local = (Path(os.environ[name], coin.folder) for name in ("APPDATA", "LOCALAPPDATA"))
+        roaming, local = (Path(os.environ[place], name) for place in ("APPDATA", "LOCALAPPDATA"))
         return roaming if roaming.exists() else local
     if sys.platform == "darwin":
-        return Path.home() / "Library/Application Support" / coin.folder
-    return Path.home() / f".{coin.folder.lower()}"
+        return Path.home() / "Library/Application Support" / name
+    return Path.home() / f".{name.lower()}"
 
 
 def ask_address_form(rpc: Rpc) -> str | None:

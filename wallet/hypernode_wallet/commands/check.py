@@ -80,7 +80,7 @@ def check(network: Network, rpc: Rpc, fees: Fees) -> Json:
     trials = Trials(network, rpc, fees)
     commands = [trials.follow, trials.register, trials.change, trials.holdings, trials.lock, trials.leave]
     commands += [trials.pay, trials.raise_fee]
-    extras = [trials.block_share, trials.save_wallet, trials.psbt, trials.lasting_lock]
+    extras = [trials.block_share, trials.save_wallet, trials.psbt, trials.lasting_lock, trials.console]
     report = {trial.__name__: run_trial(trial) for trial in [trials.coin, *commands, *extras]}
     if trials.last_run:
         report["last_run"] = trials.last_run
@@ -209,6 +209,14 @@ class Trials:
         lines.set_up(None)
         lines.require_obeyed()
         return f"works by lines in {lines.conf_file}: the lock is {lock}"
+
+    def console(self) -> str:
+        """The value of --console in the network's `register_with`."""
+        if lock_coins(self.rpc, []):
+            return "stored-locks"
+        # Bitcoin 0.17 has brought this command together with `createwallet`.
+        is_unknown = "unknown command" in self.rpc.call("help", "signrawtransactionwithwallet")
+        return "one-wallet" if is_unknown else "many-wallets"
 
     @cached_property
     def address(self) -> str:

@@ -7,7 +7,7 @@ from decimal import Decimal
 from pathlib import Path
 from typing import TypeAlias
 
-from ..coin.coins import NodeAccess
+from ..coin.coins import NodeAccess, find_conf
 from ..coin.fees import SATOSHI_PER_BYTE, Fees
 
 AddCommand: TypeAlias = Callable[[Callable[..., object]], argparse.ArgumentParser]
@@ -17,6 +17,13 @@ def add_coin_flags(command: argparse.ArgumentParser, *, needs_network: bool = Tr
     command.add_argument("--network", required=needs_network, help="the join line, a file with it, or the network file")
     add_node_flags(command)
     command.add_argument("--wallet", help="the wallet's name, if the coin's node has several")
+
+
+def add_desktop_flags(command: argparse.ArgumentParser, *, needs_network: bool = True) -> None:
+    """A board writes a holder's command without knowing her system, so it can name a folder but no path."""
+    add_coin_flags(command, needs_network=needs_network)
+    meaning = "in place of --cookie: the name of the coin's usual folder, such as Vertcoin"
+    command.add_argument("--folder", type=parse_folder, metavar="NAME", help=meaning)
 
 
 def add_node_flags(command: argparse.ArgumentParser) -> None:
@@ -43,6 +50,12 @@ def parse_coins(text: str) -> Decimal:
     return Decimal(text)
 
 
+def parse_folder(text: str) -> str:
+    if not re.fullmatch(r"[A-Za-z\d]+", text):
+        raise argparse.ArgumentTypeError("expected a name such as Vertcoin; give a path with --cookie")
+    return text
+
+
 def parse_rate(text: str) -> Decimal:
     if not re.fullmatch(r"\d{1,9}(\.\d{1,3})?", text) or Decimal(text) < 1:
         raise argparse.ArgumentTypeError("expected satoshis for each byte, such as 12.5; nodes relay nothing below 1")
@@ -51,6 +64,12 @@ def parse_rate(text: str) -> Decimal:
 
 def read_access(given: argparse.Namespace) -> NodeAccess:
     return NodeAccess(given.rpc, given.cookie, given.wallet)
+
+
+def read_desktop_access(given: argparse.Namespace) -> NodeAccess:
+    if given.folder and not given.cookie:
+        return NodeAccess(given.rpc, find_conf(given.folder), given.wallet)
+    return read_access(given)
 
 
 def read_fees(given: argparse.Namespace, *, may_raise: bool) -> Fees:

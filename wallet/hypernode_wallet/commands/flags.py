@@ -14,7 +14,7 @@ from ..holder.register import register
 from ..holder.relock import relock
 from ..ledger.follow import follow
 from .check import check
-from .common_flags import add_coin_flags, add_fee_flags, add_rate_flag
+from .common_flags import add_desktop_flags, add_fee_flags, add_rate_flag
 from .payout_flags import add_payout_commands
 
 
@@ -63,7 +63,7 @@ def add_holdings_flags(command: argparse.ArgumentParser) -> None:
 
 
 def add_lock_flags(command: argparse.ArgumentParser) -> None:
-    add_coin_flags(command)
+    add_desktop_flags(command)
     add_start_flag(command)
 
 
@@ -87,13 +87,13 @@ def add_leave_flags(command: argparse.ArgumentParser) -> None:
 
 
 def add_follow_flags(command: argparse.ArgumentParser) -> None:
-    add_coin_flags(command)
+    add_desktop_flags(command)
     command.add_argument("--ledger", type=Path, required=True, help="the ledger file")
     command.add_argument("--once", action="store_true", help="end when the ledger has caught up")
 
 
 def add_check_flags(command: argparse.ArgumentParser) -> None:
-    add_coin_flags(command, needs_network=False)
+    add_desktop_flags(command, needs_network=False)
     add_rate_flag(command)
     command.set_defaults(max_fee=None)
 
@@ -102,7 +102,7 @@ def add_check_flags(command: argparse.ArgumentParser) -> None:
 
 
 def add_holder_flags(command: argparse.ArgumentParser) -> None:
-    add_coin_flags(command)
+    add_desktop_flags(command)
     add = command.add_argument
     add("--to", type=str.strip, metavar="ADDRESS", help="where the collateral goes; a new address by default")
     add_one_of = command.add_mutually_exclusive_group().add_argument
