@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs `hypernode-wallet` from this repository. Its code is in wallet/; see docs/holder/wallet.md."""
+"""Runs `hypernode-wallet` from this repository. Its code is in wallet/; see docs/reference/wallet-tool.md."""
 
 import sys
 from pathlib import Path

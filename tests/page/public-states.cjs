@@ -222,7 +222,17 @@ function publicStates(village) {
     is_done: false,
     headline: "You are leaving",
     costs: [{ id: "fee", label: "Fee", text: "0.01047 coins in all." }],
-    steps: [{ id: "end", title: "End the registration", is_done: false, text: "Send it.", expected_at: null, fields }],
+    steps: [
+      {
+        id: "end",
+        title: "End the registration",
+        is_done: false,
+        text: "Send it.",
+        expected_at: null,
+        fields,
+        recipes: [],
+      },
+    ],
   };
   const outside = {
     registration: {
@@ -263,11 +273,14 @@ function publicStates(village) {
     },
     transaction: null,
   };
+  const line = { id: "command", label: "Run this where your wallet is", text: `coin-tool register ${DATA}` };
+  const runStep = { text: "The coin's maintainers have named this command.", links: [], blanks: [], line };
   const byCommand = {
     register_with: "register",
     wallet: {
       coin: null,
       choices: [],
+      recipes: [{ wallet: "tool", title: "The coin's own command", needs_tool: true, steps: [runStep] }],
       leave_command: null,
       network_file: 'name = "coin"',
       release: { url: "https://example.org/hypernode/1", keys: ["RW".padEnd(56, "Q")] },

@@ -6,7 +6,8 @@ import { ask } from "./api.js";
 import { expected } from "./format.js";
 import { useOverview, usePolled } from "./live.js";
 import { QrCode } from "./qr.js";
-import { AddressForm, CoinTransaction, Command, GivenForm, WalletField, useMasternode } from "./registration.js";
+import { Recipes, WalletField } from "./recipes.js";
+import { AddressForm, GivenForm, useMasternode } from "./registration.js";
 import { Checklist, countDone } from "./steps.js";
 import { CONFIGURED, Confirm, Field, IfWriting, Outcome, Switch, typed, useControls } from "./tools.js";
 import { Card, Fold, Problem, caption, caution, hint, html, useState } from "./ui.js";
@@ -166,29 +167,19 @@ function Preview({ kind, proposed, ...props }) {
   </div><//>`;
 }
 
-/** The one step that may be taken now. @param {{step: ChangeStep, change: Change, wallet: Masternode["wallet"]}} props */
-function OpenStep({ step, change, wallet }) {
+/** The one step that may be taken now. @param {{step: ChangeStep, masternode: Masternode}} props */
+function OpenStep({ step, masternode }) {
   const now = useOverview().time;
   if (step.obstacle) return html`<${Outcome} tone="warn" text=${step.obstacle} />`;
 
-  const fields = step.fields.map(({ id, label, text }) =>
-    id === "command"
-      ? html`<${Command} ...${{ text, wallet }} />`
-      : html`<${WalletField} id=${id} label=${label} rows=${Math.ceil(text.length / 28)} text=${text} />`,
+  const fields = step.fields.map(
+    (field) => html`<${WalletField} ...${field} rows=${Math.ceil(field.text.length / 28)} />`,
   );
-  const showsOutputs = step.id !== "end" && Boolean(wallet?.choices.length);
-  const byHand = html`<${Fold} id="by-hand" title="With a cold wallet, or without our tool"><div class="stack">
-    <p>For a cold or watch-only wallet, add --psbt FILE to the command. Sign that file offline, and send it.</p>
-    <p>Without the tool: ${step.by_hand}</p>
-    ${showsOutputs && html`<${CoinTransaction} wallet=${wallet} weight=${change.weight} offersTool=${false} />`}
-  </div><//>`;
-
   return html`<div id="open-step" class="stack" data-open=${step.id}>
     ${caution(step.refusal)}
     <p>${step.text} ${step.expected_at !== null && `Expected ${expected(step.expected_at, now)}.`}</p>
     ${step.qr && html`<${QrCode} text=${step.qr} label="For your wallet to scan" />`}
-    ${fields}
-    ${step.by_hand && byHand}
+    ${step.recipes.length > 0 ? html`<${Recipes} recipes=${step.recipes} masternode=${masternode} isLeaving=${step.id === "end"} />` : fields}
     ${step.id === "new_key" && html`<a class="button" href="#/settings/start-over/new-key">Get a new key</a>`}
   </div>`;
 }
@@ -244,7 +235,7 @@ function Progress({ change, masternode, onSaved }) {
   const open = change.steps.find((step) => !step.is_done);
   const openStep = isUnsaved
     ? html`<${Outcome} tone="warn" text="Save the address that you have typed. The step then appears here." />`
-    : html`<${OpenStep} step=${open} change=${change} wallet=${masternode.wallet} />`;
+    : html`<${OpenStep} step=${open} masternode=${masternode} />`;
   const correction = html`<${CorrectReward} ...${{ masternode, onSaved, saved, draft }} onDraft=${setDraft} />`;
   const steps = change.steps.map((step) => ({
     ...step,

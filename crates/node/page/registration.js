@@ -7,8 +7,9 @@ import { coins, expected } from "./format.js";
 import { useOverview, usePolled } from "./live.js";
 import { Checklist, countDone } from "./steps.js";
 import { QrCode } from "./qr.js";
-import { CONFIGURED, Field, IfWriting, Outcome, Switch, download, useControls } from "./tools.js";
-import { Card, Copyable, Fold, caption, hint, html, useRef, useState } from "./ui.js";
+import { Recipes, WalletField } from "./recipes.js";
+import { CONFIGURED, Field, IfWriting, Outcome, Switch, useControls } from "./tools.js";
+import { Card, Fold, hint, html, useRef, useState } from "./ui.js";
 
 /** @import { Masternode, Transaction } from "./types.js" */
 /** @typedef {{masternode: Masternode, onSaved: (answer?: Masternode) => void}} Props */
@@ -83,15 +84,11 @@ function Addresses({ isNeeded, onEdit, ...props }) {
   return html`<div tabindex="-1" ref=${frame} onInput=${onInput}>${isNeeded ? form : folded}</div>`;
 }
 
-/** @param {{id: string, label: string, rows: number, text: string}} props */
-export const WalletField = ({ id, label, rows, text }) => html`<div class="wallet-field" id=${id}>
-  ${caption(label)}<${Copyable} key=${text} ...${{ label, rows, text }} />
-</div>`;
-
-/** @param {{operation: string, data: string, command: string | null, masternode: Masternode}} props */
-function Instructions({ operation, data, command, masternode: { wallet, link } }) {
-  if (wallet?.coin) return html`<${CoinTransaction} wallet=${wallet} />`;
-  if (command) return html`<${Command} text=${command} wallet=${wallet} />`;
+/** @param {{operation: string, data: string, masternode: Masternode}} props */
+function Instructions({ operation, data, masternode }) {
+  const { wallet, link } = masternode;
+  if (wallet?.coin) return html`<${Weights} ...${{ wallet, masternode }} />`;
+  if (wallet) return html`<${Recipes} recipes=${wallet.recipes} masternode=${masternode} />`;
   return html`
     <p>With your wallet, send 0 coins from that address to itself, with these two fields:</p>
     <${WalletField} id="operation" label="Operation" rows=${1} text=${operation} />
@@ -101,65 +98,12 @@ function Instructions({ operation, data, command, masternode: { wallet, link } }
   `;
 }
 
-/** Where to get the wallet tool, and how to check it. @param {Partial<Wallet>} props */
-function ToolSource({ release }) {
-  const [tool, description, signatures] = ["hypernode-wallet", "release.toml", "release.toml.minisig"].map((name) =>
-    release
-      ? html`<a href="${release.url}/${name}" target="_blank" rel="noreferrer">${name}</a>`
-      : html`<code>${name}</code>`,
-  );
-  const where = release ? html` at <code>${release.url}</code>` : ", which the coin's own site links to";
-  const keys = release?.keys.map((key) => html`<code>${key}</code> `);
-  return html`<p id="tool-source">Download ${tool} from the coin's release${where}.</p>
-    <${Fold} id="tool-check" title="Check its signature"><div class="stack">
-      <p>Download ${description} and ${signatures} into the same folder. Take the publishers' keys from the coin's own site.</p>
-      <${WalletField} id="verify" label="This must succeed with one of them as KEY" rows=${2}
-        text="minisign -Vm release.toml -P KEY && sha256sum hypernode-wallet" />
-      <p>The sum that it prints must be the <code>wallet_sha256</code> in release.toml.</p>
-      ${release && hint(["This board knows these keys: ", keys])}
-    </div><//>`;
-}
-
-/** A command, with the files that it needs. @param {{text: string, wallet: Masternode["wallet"]}} props */
-export function Command({ text, wallet }) {
-  const file = wallet?.network_file;
-  const name = /[\w.-]+\.toml/.exec(text)?.[0] ?? "coin.toml";
-  // A network file may name a command that is not our tool.
-  const toolName = /hypernode-wallet|bitcoin_ledger\.py/.exec(text)?.[0];
-  return html`
-    ${toolName && html`<${ToolSource} release=${wallet?.release} />`}
-    ${toolName === "bitcoin_ledger.py" && hint("Then rename it to bitcoin_ledger.py, as the network file calls it.")}
-    ${file && html`<button id="network-file" onClick=${() => download(name, file)}>Download ${name}</button>`}
-    <${WalletField} id="command" label="Run this where your wallet is" rows=${5} text=${text} />
-    ${toolName && hint("It needs Python 3.11, and server=1 in the wallet's .conf file. Where needed, --rpc and --cookie name its port and .cookie file.")}
-  `;
-}
-
-/**
- * The two ways to register on one of Bitcoin's relatives.
- * @param {{wallet: Wallet, weight?: number, offersTool?: boolean}} props
- */
-export function CoinTransaction({ wallet, weight = 1, offersTool = true }) {
-  const [chosen, choose] = useState(String(weight - 1));
-  const { amount, payload, command } = wallet.choices[Number(chosen)];
-  const options = wallet.choices.map((choice) => ({ title: `Weight ${choice.weight}` }));
-  const tool = html`<${Fold} id="tool" title="Or let our tool do it"><div class="stack">
-    <p>The collateral stays in your wallet, where the tool locks it.</p>
-    <${Command} text=${command} wallet=${wallet} />
-    ${hint("For a cold or watch-only wallet, add --psbt FILE. Sign that file offline, and send it with your wallet.")}
-  </div><//>`;
-  return html`
-    <${Switch} label="Weight" ...${{ options, chosen }} onChoose=${choose} />
-    <p>Send one transaction with these two outputs, in any order. The coins go to a new address of your wallet, and the fee must not be taken from them. Then lock or freeze that coin, so that no payment spends it.</p>
-    <${WalletField} id="amount" label="Exact amount, in whole ${wallet.unit}" rows=${1} text=${amount} />
-    <${WalletField} id="payload" label="OP_RETURN in hex, with 0 coins" rows=${5} text=${payload} />
-    <${Fold} id="electrum" title="In Electrum"><div class="stack">
-      <${WalletField} id="lines" label="For Pay to many. Put in your address" rows=${6}
-        text=${`ADDRESS, ${amount}\nscript(OP_RETURN ${payload}), 0`} />
-      ${hint(`First set its base unit to whole ${wallet.unit}, since it counts in thousandths.`)}
-    </div><//>
-    ${offersTool && tool}
-  `;
+/** On Bitcoin's relatives, each weight has its own transaction. @param {{wallet: Wallet, masternode: Masternode}} props */
+function Weights({ wallet: { choices, unit }, masternode }) {
+  const [chosen, choose] = useState("0");
+  const options = choices.map(({ amount }) => ({ title: `${amount} ${unit}` }));
+  return html`<${Switch} label="Collateral" ...${{ options, chosen }} onChoose=${choose} />
+    <${Recipes} recipes=${choices[Number(chosen)].recipes} masternode=${masternode} />`;
 }
 
 /** @param {Props & {transaction: Transaction}} props */
@@ -179,7 +123,7 @@ function Send({ transaction, masternode, onSaved }) {
   return html`<div id="transaction" class="stack" data-verdict=${verdict}>
     <${Outcome} tone=${tone} text=${!(wallet && verdict === "ok") && message} />
     ${body}
-    ${hint(`Each ${coins(collateral)} coins give a weight of 1, up to 3. They stay ${wallet ? "yours" : "in your wallet"}. If you spend them, the registration ends.`)}
+    ${hint(`Each ${coins(collateral)} ${wallet?.unit || "coins"} give a weight of 1, up to 3. They stay in your wallet. If you spend them, the registration ends.`)}
   </div>`;
 }
 
@@ -203,7 +147,7 @@ export function Registering(props) {
     isDone: hasAddress,
     about: hasAddress
       ? !isSent && html`<code>${coin ? given.reward : given.owner}</code>`
-      : `You need ${coins(transaction?.collateral ?? "")} coins and a small fee. Never enter a private key here.`,
+      : `You need ${coins(transaction?.collateral ?? "")} ${wallet?.unit || "coins"} and a small fee. ${wallet?.needs ?? ""} Never enter a private key here.`,
     body: !isSent && addresses,
   };
   const due = next_at !== null && `Expected ${expected(next_at, now)}.`;

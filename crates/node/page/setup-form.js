@@ -1,7 +1,7 @@
 // The form of the setup page, in which the owner joins a network or starts a new one.
 
 import { ask } from "./api.js";
-import { BROWSER_ZONE, count } from "./format.js";
+import { BROWSER_ZONE } from "./format.js";
 import { RestoreForm } from "./setup-restore.js";
 import { Field, FileButton, Switch, WHO_SEES, typed, useControls } from "./tools.js";
 import { Card, Problem, caption, caution, hint, html, useEffect, useState } from "./ui.js";
@@ -9,7 +9,7 @@ import { Card, Problem, caption, caution, hint, html, useEffect, useState } from
 /** @typedef {{code?: string, message?: string, action?: string}} Refusal */
 /** @typedef {{join?: string, network?: string, name?: string, local_clock?: boolean, mailbox?: boolean, time_zone?: string} & Restore} Wish */
 /** @typedef {{file?: string, password?: string, way?: string, peer?: string, cold_key?: string}} Restore */
-/** @typedef {{network: string, id: string, collateral: number, trust: {who: string, power: string, keys: string[]}[], warnings: string[]}} PublicNetwork */
+/** @typedef {{network: string, id: string, needs: string, trust: {who: string, power: string, keys: string[]}[], warnings: string[]}} PublicNetwork */
 /** @typedef {{public?: PublicNetwork | null, own_network?: boolean, error?: Refusal}} Preview `public` is null for an invitation */
 /**
  * `failure` says why the board has given up on the last wish.
@@ -112,7 +112,7 @@ function NameField({ id, children, ...field }) {
 }
 
 /** @param {PublicNetwork & {isOwn?: boolean}} props */
-function NetworkPreview({ network, id, collateral, trust, warnings, isOwn }) {
+function NetworkPreview({ network, id, needs, trust, warnings, isOwn }) {
   return html`<section id="preview" class="stack" aria-live="polite">
     <h3>Public network: ${network}</h3>
     <p class="soft small">Its id is <code>${id}</code></p>
@@ -124,7 +124,7 @@ function NetworkPreview({ network, id, collateral, trust, warnings, isOwn }) {
       </details>`,
     )}
     ${caution(warnings.join(" "))}
-    ${!isOwn && hint(`A node needs a collateral of ${count(collateral, "coin")}. Joining moves no coins. The next page shows how to register.`)}
+    ${!isOwn && hint(`${needs} Joining moves no coins. The next page shows how to register.`)}
   </section>`;
 }
 

@@ -14,7 +14,6 @@ use hypernode_core::types::network::Network;
 use serde::{Deserialize, Serialize};
 
 use super::payout::{PayoutReport, Statement};
-use super::unit::unit_of;
 use crate::records::KnownReaders;
 
 /// The most entries in the book, enough for ten years of daily payouts. Older ones are added up.
@@ -166,8 +165,8 @@ impl PayoutBook {
     }
 
     /// What amounts are counted in.
-    pub fn unit(&self, network: &Network) -> &str {
-        self.ticker.as_deref().unwrap_or(unit_of(network))
+    pub fn unit<'a>(&'a self, network: &'a Network) -> &'a str {
+        self.ticker.as_deref().unwrap_or_else(|| network.unit())
     }
 
     /// The reward address that was paid last before this round.

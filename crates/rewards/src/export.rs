@@ -6,10 +6,10 @@
 use std::str::FromStr;
 
 use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::pow::profile::UNNAMED_UNIT;
 use hypernode_units::csv;
 use hypernode_units::date::{format_day, format_to_second};
 
-use super::unit::UNNAMED_UNIT;
 use crate::list::{PayoutsDocument, ReceivedPayout};
 
 const HEAD: &str =

@@ -28,7 +28,6 @@ pub(crate) mod records;
 pub mod registrations;
 pub mod split;
 pub mod tracker;
-pub mod unit;
 
 // It keeps one run for all tests, and `src/` may have no global state.
 #[cfg(test)]

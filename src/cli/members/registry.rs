@@ -35,6 +35,7 @@ mod list;
 mod register;
 pub(super) mod replay;
 mod running_node;
+mod wallet_steps;
 
 /// Register a node, or show what a PoW ledger says: who is registered, and why not.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -30,7 +30,6 @@ use hypernode_services::new_node::cold_key::Takeover;
 use hypernode_services::new_node::outcome::{JoinStanding, NodeOutcome};
 use hypernode_services::new_node::{NewNode, NodeOptions, PagePort, parse_http_option, systemd};
 use hypernode_units::duration::words;
-use hypernode_units::number::format_count;
 
 use super::{hints, launch, mailbox_question};
 
@@ -386,10 +385,7 @@ fn print_summary(
         return out.json("join.check", &summary);
     }
     out.line(format_args!("Public network {}, id {}", summary.network, summary.id))?;
-    out.line(format_args!(
-        "A node needs a collateral of {}.",
-        format_count(summary.collateral, "coin")
-    ))?;
+    out.line(&summary.needs)?;
     for group in &summary.trust {
         out.line(format_args!("\nIt trusts {}. {}", group.who, group.power))?;
         for key in &group.keys {

@@ -6,10 +6,9 @@ use hypernode_cli_support::error::CommandError;
 use hypernode_cli_support::text::output::Output;
 use hypernode_node::settings::mailbox::MailboxChoice;
 use hypernode_services::new_node::NewNode;
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-/// A script that was started at a terminal must not wait for ever.
-const ANSWER_TIMEOUT: Timespec = Timespec { tv_sec: 60, tv_nsec: 0 };
+use crate::cli::input::answer;
+
 const EXPLANATION: [&str; 3] = [
     "When a home gets a new internet address, the members can lose each other. A mailbox prevents that:",
     "while a member is missing, this node leaves its address at ntfy.sh, encrypted. It asks Cloudflare or",
@@ -39,21 +38,17 @@ fn ask(out: &mut Output) -> Result<Option<MailboxChoice>, CommandError> {
     loop {
         out.text("Use the mailbox? [Y/n] ")?;
         out.flush()?;
-        let stdin = io::stdin();
-        let mut answer = String::new();
-        let ready = poll(&mut [PollFd::new(&stdin, PollFlags::IN)], Some(&ANSWER_TIMEOUT));
-        let bytes_read = if ready == Ok(1) { stdin.read_line(&mut answer).unwrap_or(0) } else { 0 };
-        if bytes_read == 0 {
+        let Some(typed) = answer::read() else {
             out.line("It stays off until you run `hypernode reconnect --mailbox on`.")?;
             return Ok(None);
-        }
+        };
 
-        let answer = match answer.trim() {
+        let word = match typed.as_str() {
             "" | "y" | "Y" => "on",
             "n" | "N" => "off",
             other => other,
         };
-        if let Ok(choice) = MailboxChoice::parse(answer) {
+        if let Ok(choice) = MailboxChoice::parse(word) {
             return Ok(Some(choice));
         }
     }

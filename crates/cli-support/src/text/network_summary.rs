@@ -3,7 +3,10 @@
 
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::network::Network;
+use hypernode_core::types::pow::Coin;
+use hypernode_core::types::pow::profile::CoinProfile;
 use hypernode_node::api_types::join_line;
+use hypernode_node::api_types::wallet::describe_needed_wallet;
 use hypernode_units::number::format_count;
 use serde::Serialize;
 
@@ -14,6 +17,8 @@ pub struct NetworkSummary {
     pub id: Hash,
     /// The coins that the owner of a node has to hold.
     pub collateral: u64,
+    /// What a holder must have, in whole sentences.
+    pub needs: String,
     pub trust: Vec<Trusted>,
     pub warnings: Vec<&'static str>,
 }
@@ -87,10 +92,23 @@ impl NetworkSummary {
 
         NetworkSummary {
             network: network.name.clone(),
+            needs: describe_needs(network),
             id: network.id(),
             collateral: network.collateral(),
             trust: trust.collect(),
             warnings,
         }
+    }
+}
+
+fn describe_needs(network: &Network) -> String {
+    let amount = match CoinProfile::of(network).ticker {
+        Some(ticker) => format!("{} {ticker}", network.collateral()),
+        None => format_count(network.collateral(), "coin"),
+    };
+    let collateral = format!("A node needs a collateral of {amount}.");
+    match Coin::of(network) {
+        Some(coin) => format!("{collateral} {}", describe_needed_wallet(coin)),
+        None => collateral,
     }
 }

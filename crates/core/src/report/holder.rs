@@ -173,7 +173,7 @@ impl HolderStatus {
 
         let mut status = HolderStatus {
             address: inputs.address.to_string(),
-            register_with: inputs.network.register_command().map(str::to_owned),
+            register_with: inputs.network.register_program().map(str::to_owned),
             leave: entry.and_then(|entry| inputs.leave_transaction(entry)),
             warnings: inputs.warnings(entry, transaction.as_ref()),
             why_no_earnings: None,

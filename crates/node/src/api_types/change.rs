@@ -18,7 +18,7 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::network::Network;
 use serde::{Deserialize, Serialize};
 
-use super::wallet::read_wallet_text;
+use super::wallet::{Recipe, read_wallet_text};
 use crate::settings::change::{ChangeGoal, ChangeKind};
 pub(crate) use goal::{ChangeRefusal, ChangeRequest};
 pub(crate) use situation::{OldBoard, Situation};
@@ -70,6 +70,9 @@ pub struct ChangeStep {
     pub qr: Option<String>,
     /// How to do without the command, with another wallet.
     pub by_hand: Option<String>,
+    /// The steps in each wallet, which say more than `fields` and `by_hand`. Empty on Bismuth.
+    #[serde(default)]
+    pub recipes: Vec<Recipe>,
 }
 
 /// A text with its label. Programs go by the `id`.
@@ -81,7 +84,7 @@ pub struct LabelledText {
 }
 
 impl LabelledText {
-    fn new(id: &str, label: &str, text: impl Into<String>) -> LabelledText {
+    pub(super) fn new(id: &str, label: &str, text: impl Into<String>) -> LabelledText {
         LabelledText { id: id.to_owned(), label: label.to_owned(), text: text.into() }
     }
 }
@@ -100,7 +103,8 @@ impl ChangeDocument {
         proposed.or(begun)
     }
 
-    pub(crate) fn next_step(&self) -> Option<&ChangeStep> {
+    /// The one step that may be taken now.
+    pub fn next_step(&self) -> Option<&ChangeStep> {
         self.steps.iter().find(|step| !step.is_done)
     }
 

@@ -144,7 +144,7 @@ impl MasternodeDocument {
             status.leave.as_ref().map(|leave| bis_link(&leave.from, &leave.operation, &leave.data));
 
         MasternodeDocument {
-            wallet: WalletDocument::new(network, &node.address(), &status, reward),
+            wallet: WalletDocument::new(network, &status, reward),
             large_payees: describe_large_payees(network, &node.large_payees(), ledger),
             link: register.or(leave),
             change: None,

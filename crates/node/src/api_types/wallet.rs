@@ -1,26 +1,36 @@
-//! What the holder of one of Bitcoin's relatives needs: the transaction that registers, for any
-//! wallet or for our tool, and the registry's addresses as a wallet writes them.
+//! What the holder of one of Bitcoin's relatives needs: the steps that register in her wallet, and
+//! the registry's addresses as a wallet writes them.
+//!
+//! | question | file |
+//! |---|---|
+//! | What does the network say of its coin, and what does a registration hold? | `wallet/coin_terms.rs` |
+//! | Which wallets are there? | `wallet/recipe.rs` |
+//! | What are the steps in each? | `wallet/desktop.rs`, `electrum.rs`, `trezor.rs` and `tool.rs` |
 
 use hypernode_core::coin::registry::payees::LargePayee;
 use hypernode_core::node::Node;
 use hypernode_core::report::facts::Facts;
-use hypernode_core::report::holder::{HolderStatus, RegisterTransaction};
+use hypernode_core::report::holder::HolderStatus;
 use hypernode_core::rules::registry::{Registry, WEIGHT_MAX};
-use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::Now;
-use hypernode_core::types::hex;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::{Coin, PowAddress};
-use hypernode_rewards::unit::unit_of;
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
 
-use super::join_line;
+pub use coin_terms::{CoinTerms, shorten_node, tool_options};
+pub use recipe::{Blank, Recipe, RecipeStep, describe_needed_wallet};
+pub(super) use recipe::{OldCollateral, Task, list_recipes};
+pub(super) use tool::{TOOL, make_program_recipe, make_tool_recipe};
+
+mod coin_terms;
+mod desktop;
+mod electrum;
+mod recipe;
+mod tool;
+mod trezor;
 
 /// Stands for a reward address of which this node has only the hash.
 pub const UNKNOWN_PAYEE: &str = "an address that this node does not know";
-/// How a holder runs the file of the release. A download is not executable.
-pub(super) const TOOL: &str = "python3 hypernode-wallet";
 
 /// How to register and to leave on a coin whose wallet is not like Bismuth's.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -39,6 +49,18 @@ pub struct WalletDocument {
     /// Where the tool is. Null if this machine knows no web address of releases.
     #[serde(default)]
     pub release: Option<ReleaseAddress>,
+    /// How to get the tool, for the recipes that need it.
+    #[serde(default)]
+    pub tool_steps: Vec<RecipeStep>,
+    /// How to register, if the network file has only `register_with`.
+    #[serde(default)]
+    pub recipes: Vec<Recipe>,
+    /// Which wallets can register, and which cannot. Null without `coin`.
+    #[serde(default)]
+    pub needs: Option<String>,
+    /// Why a registration that was sent may not count.
+    #[serde(default)]
+    pub causes: Vec<String>,
 }
 
 /// Where releases are served, each with the file `hypernode-wallet`.
@@ -60,6 +82,9 @@ pub struct WeightChoice {
     pub payload: String,
     /// The command that makes such a transaction.
     pub command: String,
+    /// The steps in each wallet.
+    #[serde(default)]
+    pub recipes: Vec<Recipe>,
 }
 
 /// Finds the addresses and outpoints whose hashes the registry holds. A node without a ledger
@@ -75,55 +100,70 @@ impl WalletDocument {
     /// as an operation with data, as Bismuth's does.
     pub(crate) fn new(
         network: &Network,
-        node: &Address,
         holder: &HolderStatus,
         reward: &str,
     ) -> Option<WalletDocument> {
-        let Some(coin) = Coin::of(network) else {
+        let transaction = holder.transaction.as_ref();
+        let Some(terms) = CoinTerms::of(network) else {
             // We do not know this coin's tool, but the network file may name a command for it.
             network.register_command()?;
-            let network_file = Some(network.to_toml());
-            return Some(WalletDocument { network_file, ..WalletDocument::default() });
+            let command = transaction.and_then(|transaction| transaction.command.as_deref());
+            return Some(WalletDocument {
+                network_file: Some(network.to_toml()),
+                recipes: Vec::from_iter(command.map(make_program_recipe)),
+                ..WalletDocument::default()
+            });
         };
 
-        let line = join_line::encode(network).ok();
-        let options = tool_options(coin, line.as_deref().unwrap_or("coin.toml"));
-
         let mut choices = Vec::new();
-        if let Some(transaction) = &holder.transaction
-            && let Ok(script) = coin.script_of(reward)
-            && let Some(data) = &transaction.data
-        {
+        if let Some(data) = transaction.and_then(|transaction| transaction.data.as_deref()) {
             for weight in 1..=WEIGHT_MAX {
-                let Some(payload) = encode_payload(network, node, weight, &script, transaction)
-                else {
-                    continue;
-                };
-                choices.push(WeightChoice {
-                    weight,
-                    amount: (u64::from(weight) * network.collateral()).to_string(),
-                    payload: hex::encode(&payload),
-                    command: format!(
-                        "{TOOL} register --reward {reward} --weight {weight} {options} {data}"
-                    ),
-                });
+                choices.extend(WeightChoice::new(&terms, data, weight, reward));
             }
         }
 
         // Leaving is offered only while there is no registration to send.
         let leave_command = match &holder.registration.entry {
-            Some(entry) if holder.transaction.is_none() => {
-                Some(format!("{TOOL} leave {options} {}:{}:{node}", entry.ip, entry.port))
+            Some(entry) if transaction.is_none() => {
+                let data = format!("{}:{}:{}", entry.ip, entry.port, holder.address);
+                Some(format!("{TOOL} leave {} {}", terms.tool_options, shorten_node(&data)))
             }
             _ => None,
         };
         Some(WalletDocument {
-            coin: Some(coin.to_string()),
-            unit: unit_of(network).to_owned(),
+            coin: Some(terms.coin.to_string()),
             choices,
             leave_command,
-            network_file: line.is_none().then(|| network.to_toml()),
-            release: None,
+            network_file: terms.needs_network_file.then(|| network.to_toml()),
+            needs: Some(describe_needed_wallet(&terms.coin)),
+            causes: terms.list_causes(),
+            unit: terms.unit,
+            ..WalletDocument::default()
+        })
+    }
+
+    /// Says where the tool is, which the machine knows and not the network.
+    pub(crate) fn set_release(&mut self, release: Option<ReleaseAddress>) {
+        self.tool_steps = tool::list_download_steps(release.as_ref());
+        self.release = release;
+    }
+}
+
+impl WeightChoice {
+    /// `data` is the node's `IP:PORT:ADDRESS`. `None` unless `reward` is an address of the coin.
+    fn new(terms: &CoinTerms, data: &str, weight: u8, reward: &str) -> Option<WeightChoice> {
+        let new = terms.plan_collateral(data, weight, reward)?;
+        let command = format!(
+            "{TOOL} register --reward {reward} --weight {weight} {} {}",
+            terms.tool_options,
+            shorten_node(data)
+        );
+        Some(WeightChoice {
+            weight,
+            amount: new.amount.to_string(),
+            payload: new.payload.clone(),
+            recipes: list_recipes(terms, &Task::Register(new), &command),
+            command,
         })
     }
 }
@@ -200,28 +240,5 @@ pub(crate) fn wallet_text(
     })
 }
 
-/// The options that every command of the tool takes. It finds the node of a named coin by itself.
-pub fn tool_options(coin: &Coin, line_or_file: &str) -> String {
-    let is_named = !coin.to_string().contains(',');
-    let node = if is_named { "" } else { "--rpc 127.0.0.1:RPC-PORT --cookie COOKIE-FILE " };
-    format!("{node}--network {line_or_file}")
-}
-
-/// The payload of a registration (`docs/protocol/ledger.md`).
-fn encode_payload(
-    network: &Network,
-    node: &Address,
-    weight: u8,
-    script: &[u8],
-    transaction: &RegisterTransaction,
-) -> Option<Vec<u8>> {
-    let tag = Sha256::digest(format!("hypernode {}", network.name));
-    let key_hash = &node.0[1..21];
-    let length = u8::try_from(script.len()).ok()?;
-    let mut payload = [&tag[..4], key_hash, &[weight, length], script].concat();
-    if let Some(ip) = transaction.ip.filter(|ip| !ip.is_unspecified()) {
-        payload.extend_from_slice(&ip.octets());
-        payload.extend_from_slice(&transaction.port.to_be_bytes());
-    }
-    Some(payload)
-}
+#[cfg(test)]
+mod tests;

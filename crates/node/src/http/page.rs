@@ -64,6 +64,7 @@ static FILES: &[(&str, &str)] = include_files![
     "plot.js",
     "publishers.js",
     "qr.js",
+    "recipes.js",
     "reconnect.js",
     "records.js",
     "registration.js",

@@ -11,7 +11,6 @@ use hypernode_core::report::holder::{
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::text::plain;
 use hypernode_node::api_types::change::ChangeDocument;
-use hypernode_node::api_types::wallet::{ReleaseAddress, WeightChoice};
 use hypernode_node::api_types::{MasternodeDocument, SharesDocument};
 use hypernode_units::duration::words;
 
@@ -31,8 +30,10 @@ pub(super) fn add_holder(
     } else {
         add_standing(lines, registration);
     }
-    let default_weight = 1;
-    add_registration(lines, document, default_weight, now, config);
+    add_registration(lines, document, now, config);
+    if has_wallet_steps(document) {
+        lines.add_unwrapped("steps", &register_command(config));
+    }
     if registration.voting || turn.every_ms.is_some() || registration.stage == Stage::Active {
         lines.add("turn", &turn.message, true);
     }
@@ -128,12 +129,11 @@ pub(super) fn add_halted_standing(lines: &mut Lines) {
     );
 }
 
-/// Adds the details of the registration, and what to send. If the coin's wallet offers a transaction
-/// for each weight, `weight` says which one is shown.
+/// Adds the details of the registration, and what to send. On Bitcoin's relatives that depends on
+/// the wallet, so `registry register` shows it.
 pub(crate) fn add_registration(
     lines: &mut Lines,
     document: &MasternodeDocument,
-    weight: u8,
     now: Timestamp,
     config: Option<&Path>,
 ) {
@@ -162,41 +162,39 @@ pub(crate) fn add_registration(
     }
 
     if is_plain_registration(document) {
-        add_what_to_send(lines, document, weight, config);
+        add_what_to_send(lines, document, config);
     }
     for warning in warnings {
         lines.add("warning", &warning.text(), false);
     }
     if let Some(change) = find_open_change(document) {
-        lines.add_change(change);
-    }
-
-    let offers_choices = document.coin_wallet().is_some_and(|wallet| !wallet.choices.is_empty());
-    let needs_wallet_tool = offers_choices || find_open_change(document).is_some();
-    if needs_wallet_tool && let Some(wallet) = document.coin_wallet() {
-        lines.add_tool(wallet.release.as_ref());
+        lines.add_change(change, document.coin_wallet().is_none());
     }
 }
 
-fn add_what_to_send(
-    lines: &mut Lines,
-    document: &MasternodeDocument,
-    weight: u8,
-    config: Option<&Path>,
-) {
+/// Whether the holder has a transaction to send on one of Bitcoin's relatives.
+fn has_wallet_steps(document: &MasternodeDocument) -> bool {
+    let Some(wallet) = document.coin_wallet() else { return false };
+    let next_step = find_open_change(document).and_then(ChangeDocument::next_step);
+    !wallet.choices.is_empty() || next_step.is_some_and(|step| !step.recipes.is_empty())
+}
+
+fn register_command(config: Option<&Path>) -> String {
+    let option = config.map(|path| format!(" --config {}", shell_quote(path))).unwrap_or_default();
+    format!("hypernode registry register{option}")
+}
+
+fn add_what_to_send(lines: &mut Lines, document: &MasternodeDocument, config: Option<&Path>) {
     let Some(transaction) = &document.status.transaction else { return };
-    if let Some(wallet) = document.coin_wallet() {
-        if let Some(choice) = wallet.choices.iter().find(|choice| choice.weight == weight) {
-            lines.add_choice(choice);
-        }
-    } else {
+    if document.coin_wallet().is_none() {
         lines.add_transaction(transaction);
     }
 
     if let Some(link) = &document.link {
         lines.add_unwrapped("or link", link);
     }
-    lines.add_verdict(transaction, config);
+    let unit = document.coin_wallet().map_or("coins", |wallet| &wallet.unit);
+    lines.add_verdict(transaction, unit, config);
 }
 
 fn find_open_change(document: &MasternodeDocument) -> Option<&ChangeDocument> {
@@ -220,7 +218,7 @@ pub(super) fn remove_repeated_reasons(holder: &HolderStatus, verdict: &mut Verdi
 
 impl Lines {
     /// Adds a change with its costs, and the one step that may be taken now.
-    fn add_change(&mut self, change: &ChangeDocument) {
+    fn add_change(&mut self, change: &ChangeDocument, shows_fields: bool) {
         self.add("change", &format!("{}. {}", change.headline, change.summary), false);
         if !change.is_begun {
             for cost in &change.costs {
@@ -232,51 +230,13 @@ impl Lines {
         let Some(step) = open.next() else { return };
         let text = step.obstacle.as_ref().unwrap_or(&step.text);
         self.add("now", &format!("{}. {text}", step.title), true);
-        for field in &step.fields {
-            self.add_unwrapped(&field.id, &field.text);
+        if shows_fields {
+            for field in &step.fields {
+                self.add_unwrapped(&field.id, &field.text);
+            }
         }
         for later in open {
             self.add("then", &format!("{}.", later.title), true);
-        }
-    }
-
-    fn add_choice(&mut self, WeightChoice { weight, amount, payload, command }: &WeightChoice) {
-        self.add(
-            "weight",
-            &format!("{weight}; `registry register --weight N` shows another"),
-            true,
-        );
-        let outputs = format!(
-            "One transaction with two outputs: exactly {amount} coins to a new address of your \
-             wallet, and an OP_RETURN with this payload in hex. Then lock or freeze that coin."
-        );
-        self.add("send", &outputs, true);
-        self.add_unwrapped("payload", payload);
-        self.add_unwrapped("or run", command);
-        let advice =
-            "For a cold wallet, add --psbt FILE. The command `leave` ends the registration.";
-        self.add("", advice, true);
-    }
-
-    /// Adds where to get the wallet tool, and how to check it.
-    fn add_tool(&mut self, release: Option<&ReleaseAddress>) {
-        let place = release
-            .map_or("the coin's release, which its own site links to", |release| &release.url);
-        let source = format!(
-            "Download hypernode-wallet, release.toml and release.toml.minisig from {place}"
-        );
-        self.add("tool", &source, true);
-        self.add_unwrapped(
-            "check",
-            "minisign -Vm release.toml -P KEY && sha256sum hypernode-wallet",
-        );
-        let meaning = "One of the publishers' keys on the coin's own site must fit, and \
-                       release.toml must have that sum as wallet_sha256.";
-        self.add("", meaning, true);
-        if let Some(release) = release {
-            for key in &release.keys {
-                self.add_unwrapped("key", key);
-            }
         }
     }
 
@@ -292,9 +252,14 @@ impl Lines {
         }
     }
 
-    fn add_verdict(&mut self, transaction: &RegisterTransaction, config: Option<&Path>) {
+    fn add_verdict(
+        &mut self,
+        transaction: &RegisterTransaction,
+        unit: &str,
+        config: Option<&Path>,
+    ) {
         let RegisterTransaction { collateral, message, verdict, .. } = transaction;
-        let mut needs = format!("{collateral} coins for each unit of weight");
+        let mut needs = format!("{collateral} {unit} for each unit of weight");
         if let Some(fee) = &transaction.fee {
             needs += &format!(", and a fee of {fee}");
         }
@@ -309,9 +274,7 @@ impl Lines {
             "no_ip" => "--ip IP",
             _ => return,
         };
-        let config =
-            config.map(|path| format!(" --config {}", shell_quote(path))).unwrap_or_default();
-        self.add_unwrapped("first run", &format!("hypernode registry register{config} {option}"));
+        self.add_unwrapped("first run", &format!("{} {option}", register_command(config)));
     }
 
     /// Adds a text that is meant to be copied.

@@ -26,6 +26,7 @@ use serde::Serialize;
 use super::default_network;
 use super::replay::{ReplayExtent, newest_block, stale_warning};
 use super::running_node::{Wanted, fetch_or_replay, prepare_registration};
+use super::wallet_steps::WantedSteps;
 
 const NO_IP: &str = "0.0.0.0";
 
@@ -58,6 +59,14 @@ pub(crate) struct Register {
     /// on one of Bitcoin's relatives: 1, 2 or 3 times the collateral; 1 by default
     #[argh(option, from_str_fn(parse_weight))]
     pub weight: Option<u8>,
+
+    /// on one of Bitcoin's relatives: the wallet whose steps to show; it asks by default
+    #[argh(option)]
+    pub wallet: Option<String>,
+
+    /// on one of Bitcoin's relatives: show the steps that end the registration
+    #[argh(switch)]
+    pub leave: bool,
 
     /// the PoW ledger, to check collateral and who has registered
     #[argh(option)]
@@ -118,7 +127,8 @@ impl Register {
         if !is_offline && self.ledger.is_none() && matches!(extent, ReplayExtent::Everything) {
             let api = global.client()?;
             let change = GivenChange { owner: self.owner, reward: self.reward, ip: self.ip };
-            return prepare_registration(&api, &change, self.weight, global, out);
+            let steps = WantedSteps { weight: self.weight, wallet: self.wallet, leave: self.leave };
+            return prepare_registration(&api, &change, &steps, global, out);
         }
 
         self.refuse_coin_offline(global)?;
@@ -139,17 +149,20 @@ impl Register {
         Ok(if report.code == "ok" { Exit::Done } else { Exit::Failed })
     }
 
-    /// Fails on one of Bitcoin's relatives, and if `--weight` is given. Such a coin's registration
-    /// has no operation and data that could be checked without a node.
+    /// Fails on one of Bitcoin's relatives, and if an option for those is given. Such a coin's
+    /// registration has no operation and data that could be checked without a node.
     fn refuse_coin_offline(&self, global: &GlobalOptions) -> Result<(), CommandError> {
         let network = self.choose_network(global).ok();
-        let action = match network.as_ref().and_then(Coin::of) {
-            Some(coin) => format!(
+        let action = match network.filter(|network| Coin::of(network).is_some()) {
+            Some(network) => format!(
                 "give only --reward and --weight, or run `hypernode-wallet register --reward \
-                 ADDRESS {} 0.0.0.0:0:NODE`",
-                tool_options(coin, "FILE")
+                 ADDRESS {} NODE`",
+                tool_options(&network, "FILE")
             ),
             None if self.weight.is_some() => "leave out --weight".to_owned(),
+            None if self.wallet.is_some() || self.leave => {
+                "leave out --wallet and --leave".to_owned()
+            }
             None => return Ok(()),
         };
         Err(CommandError::usage("only the running node shows such a registration").action(action))

@@ -19,6 +19,7 @@ use hypernode_node::api_types::{GivenChange, LedgerDocument, MasternodeDocument}
 use hypernode_node::host::clock::{SystemClock, sleep};
 
 use super::replay::{Replay, ReplayExtent, newest_block, replay};
+use super::wallet_steps::{self, LEAVE_PATH, WantedSteps};
 use crate::cli::health::status::{Lines, holder};
 
 const POLL_PAUSE: Duration = Duration::from_millis(100);
@@ -91,34 +92,38 @@ fn fetch_replay(
 pub(super) fn prepare_registration(
     api: &ApiClient,
     change: &GivenChange,
-    weight: Option<u8>,
+    wanted: &WantedSteps,
     global: &GlobalOptions,
     out: &mut Output,
 ) -> CommandResult {
     // This comes first, so that a command that is refused has changed nothing.
-    if weight.is_some() {
+    if let Some(option) = wanted.first_option() {
         let before: MasternodeDocument = api.fetch_json("/v1/masternode")?;
         if before.coin_wallet().is_none() {
-            return Err(CommandError::usage(
-                "--weight is for a network whose file names its `coin`",
-            )
-            .action("leave it out"));
+            let message = format!("{option} is for a network whose file names its `coin`");
+            return Err(CommandError::usage(message).action("leave it out"));
         }
+    }
+    if wanted.leave && (wanted.weight.is_some() || change.reward.is_some()) {
+        return Err(CommandError::usage("--leave excludes --weight and --reward"));
     }
     if change.owner.is_some() || change.reward.is_some() || change.ip.is_some() {
         api.post("/v1/masternode", change).map_err(name_bad_option)?;
     }
 
     let (text, document) = fetch_when_checked(api)?;
-    if global.json {
+    if global.json && wanted.leave {
+        out.line(api.fetch_text(LEAVE_PATH)?)?;
+    } else if global.json {
         out.line(text)?;
     } else {
         let now = SystemClock::start().now().wall;
         let mut lines = Lines::new(out.style());
         holder::add_standing(&mut lines, &document.status.registration);
-        holder::add_registration(&mut lines, &document, weight.unwrap_or(1), now, global.config());
+        holder::add_registration(&mut lines, &document, now, global.config());
         out.line(lines.render().trim_end())?;
         print_how_to_leave(&document, out)?;
+        wallet_steps::print(api, &document, wanted, out)?;
     }
     Ok(if is_well(&document.status) { Exit::Done } else { Exit::Failed })
 }
@@ -147,11 +152,6 @@ fn fetch_when_checked(api: &ApiClient) -> Result<(String, MasternodeDocument), C
 }
 
 fn print_how_to_leave(document: &MasternodeDocument, out: &mut Output) -> Result<(), CommandError> {
-    if let Some(command) = document.coin_wallet().and_then(|wallet| wallet.leave_command.as_ref()) {
-        out.line("to leave  spend that output; if your wallet has locked it, run")?;
-        out.verbatim(format_args!("          {}", plain(command)))?;
-    }
-
     if let Some(leave) = &document.status.leave {
         let operation = plain(&leave.operation);
         out.line(format_args!("to leave  send {operation} from the owner, with the data"))?;

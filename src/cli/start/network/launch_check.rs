@@ -8,6 +8,7 @@ use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::name::title;
 use hypernode_core::types::network::{Founder, Network, Source};
 use hypernode_core::types::pow::Coin;
+use hypernode_core::types::pow::profile::CoinProfile;
 use hypernode_node::api_types::join_line;
 use hypernode_units::duration::words;
 use hypernode_units::number::format_count;
@@ -134,6 +135,8 @@ pub(super) fn notes(network: &Network) -> Vec<String> {
         );
     }
 
+    notes.extend(check_coin_options(network));
+
     // More than half of the readers, or of the restart keys, decide for all of them.
     let readers = network.readers().len();
     let power = "replace all voters, once nodes without a ledger are a quorum";
@@ -145,6 +148,26 @@ pub(super) fn notes(network: &Network) -> Vec<String> {
 
 fn is_ipv4(host: &HostPort) -> bool {
     host.endpoint().is_some_and(|endpoint| endpoint.ip.is_ipv4())
+}
+
+/// A note if boards cannot give holders their steps without blanks.
+fn check_coin_options(network: &Network) -> Option<String> {
+    let profile = match CoinProfile::read_options(network) {
+        Ok(profile) => profile,
+        Err(error) => return Some(format!("boards ignore `register_with`: {error}")),
+    };
+
+    let is_complete = profile.ticker.is_some()
+        && profile.rpc_port.is_some()
+        && profile.folder.is_some()
+        && profile.console.is_some();
+    if is_complete || Coin::of(network)?.has_name() {
+        return None;
+    }
+    let note = "holders' steps have blanks until `register_with` describes the coin, as in \
+                \"--ticker VTC --rpc-port 5888 --folder Vertcoin --console stored-locks\". The id \
+                stays the same";
+    Some(note.to_owned())
 }
 
 /// Says what the majority of a group can do. `None` if the group is empty.

@@ -128,7 +128,9 @@ pub(crate) struct New {
     /// with --coin-user: that node's .conf or .cookie; by default the one in that user's home
     #[argh(option)]
     pub cookie: Option<PathBuf>,
-    /// the command with which holders register, on a coin that is like neither Bismuth nor Bitcoin
+    /// the command with which holders register, on a coin that is like neither Bismuth nor Bitcoin.
+    /// With --coin: what boards should know of a fork, as in "--ticker VTC --rpc-port 5888 --folder
+    /// Vertcoin --console stored-locks"
     #[argh(option)]
     pub register_with: Option<String>,
 

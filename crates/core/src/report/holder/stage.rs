@@ -296,9 +296,10 @@ impl HolderInputs<'_> {
     pub(super) fn describe_refusal(&self, row: &RefusedRow) -> String {
         let why = match &*row.code {
             "no_collateral" if self.needs_exact_output(row) => &format!(
-                "exactly one of its outputs must hold {} coins times the weight, and none or \
+                "exactly one of its outputs must hold {} {} times the weight, and none or \
                  several did",
-                self.network.collateral()
+                self.network.collateral(),
+                self.network.unit()
             ),
             "no_collateral" => &format!(
                 "after the fee, {} coins were missing from the collateral of {}",

@@ -100,7 +100,7 @@ impl Warning {
 impl HolderInputs<'_> {
     pub(super) fn register_transaction(&self) -> RegisterTransaction {
         let intended = self.intended;
-        let program = self.network.register_command();
+        let program = self.network.register_program();
         // We know the owner and the fee only where the coin's wallet sends the registration. On
         // other coins, the transaction itself decides both.
         let is_by_wallet = self.network.registers_by_operation();
@@ -249,7 +249,12 @@ impl HolderInputs<'_> {
                 let which = if node == self.address { "this" } else { "another" };
                 message += &format!(" It was for {which} node, {node}.");
             }
-            let action = "This node stays registered as it is.";
+            let action = if self.coin().is_some() {
+                "This node stays registered as it is. That transaction has cost only its fee: its \
+                 coins are at the address that you gave."
+            } else {
+                "This node stays registered as it is."
+            };
             warnings.push(Warning::new("row_refused", message, action));
         }
 

@@ -5,12 +5,14 @@
 //! as a comment.
 //!
 //! A relative of Bitcoin needs no such command if the file names its [`Coin`]. The coin is not part
-//! of the id either, and only a file with `[rules]` can name it.
+//! of the id either, and only a file with `[rules]` can name it. The command's place may then hold
+//! options that describe the coin's wallet (`pow/profile.rs`).
 
 use super::trusted::labelled_comments;
 use super::{Network, NetworkError};
 use crate::types::pow::PowAddress;
 use crate::types::pow::coin::Coin;
+use crate::types::pow::profile::{CoinProfile, is_options};
 
 const LABEL: &str = "Register with";
 /// The longest command. People must be able to read it before they run it.
@@ -39,7 +41,17 @@ impl Network {
         self.address_forms.read(text).or_else(|| self.coin.as_ref()?.read(text))
     }
 
+    /// What the coin's amounts are counted in. Some wallets show thousandths of it.
+    pub fn unit(&self) -> &str {
+        CoinProfile::of(self).unit()
+    }
+
     /// The command that registers a node when `IP:PORT:ADDRESS` is appended, if the file names one.
+    pub(crate) fn register_program(&self) -> Option<&str> {
+        self.register_command().filter(|text| !is_options(text))
+    }
+
+    /// The value of `register_with`: a command, or on one of Bitcoin's relatives a list of options.
     pub fn register_command(&self) -> Option<&str> {
         self.register_command.as_deref()
     }

@@ -37,6 +37,11 @@ pub struct Coin {
 }
 
 impl Coin {
+    /// Whether this is one of the coins that can be given by name.
+    pub fn has_name(&self) -> bool {
+        !self.to_string().contains(',')
+    }
+
     /// The script that pays an address. The error never repeats the text, which may be a key.
     pub fn script_of(&self, address: &str) -> Result<Vec<u8>, &'static str> {
         if address.len() > ADDRESS_CHARS_MAX {

@@ -58,7 +58,7 @@ fn describe_higher_weight(situation: &Situation, goal: &ChangeGoal) -> Option<St
     }
 
     let held = coins(situation.collateral_units(weight));
-    let unit = situation.terms.unit;
+    let unit = &situation.terms.unit;
     Some(format!(
         "It rises to {weight}, since your {unit} are enough for that. If you then keep less than \
          {held}, the registration ends."
@@ -70,10 +70,7 @@ fn describe_fee(situation: &Situation, goal: &ChangeGoal) -> String {
     match situation.terms.sender {
         Sender::Wallet if needs_new_key(situation, goal) => "That of two transactions.".to_owned(),
         Sender::Wallet => format!("{} coins in all.", coins(open_fees(situation, goal))),
-        Sender::Tool(_) => {
-            "That of one ordinary transaction. The command shows it first if you add --dry-run."
-                .to_owned()
-        }
+        Sender::Relative(_) => "That of one or two ordinary transactions.".to_owned(),
         Sender::Program(_) if is_leaving => "That of one ordinary transaction.".to_owned(),
         Sender::Program(_) => "That of two ordinary transactions.".to_owned(),
     }
@@ -91,7 +88,7 @@ fn describe_lost_shares(situation: &Situation, goal: &ChangeGoal) -> String {
 
     // A seal between two transactions drops the node for a round, and makes it a newcomer.
     let with_gap = round_for_people(newcomer_ms + terms.round_ms);
-    let is_one_transaction = matches!(terms.sender, Sender::Tool(_));
+    let is_one_transaction = matches!(terms.sender, Sender::Relative(_));
     let old_board_earns = needs_new_key(situation, goal)
         || situation.old_board(goal).is_some_and(|old| old.is_running);
 

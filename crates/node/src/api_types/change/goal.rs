@@ -232,7 +232,7 @@ impl Situation {
         let earning = u64::from(weight) * self.terms.collateral;
         let wanted = u64::from(goal.weight) * self.terms.collateral;
         let added = wanted.saturating_sub(earning);
-        let unit = self.terms.unit;
+        let unit = &self.terms.unit;
         let fixed = format!("This board has weight {weight} until you register again.");
 
         match self.balance().filter(|balance| *balance >= i128::from(wanted) * COIN) {
@@ -284,7 +284,7 @@ impl Situation {
     fn choose_old_node(&self, request: &ChangeRequest) -> Result<String, ChangeRefusal> {
         let has_address = match self.terms.sender {
             Sender::Wallet => self.given.owner.is_some(),
-            Sender::Tool(_) => self.given.reward.is_some(),
+            Sender::Relative(_) => self.given.reward.is_some(),
             Sender::Program(_) => true,
         };
         if !has_address {

@@ -8,12 +8,10 @@ use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::{REGISTRY_MAX, Registered};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::network::Network;
-use hypernode_core::types::pow::{Coin, PowAddress};
-use hypernode_rewards::unit::unit_of;
+use hypernode_core::types::pow::PowAddress;
 use serde::{Deserialize, Serialize};
 
-use crate::api_types::join_line;
-use crate::api_types::wallet::{read_wallet_text, tool_options, wallet_text};
+use crate::api_types::wallet::{CoinTerms, read_wallet_text, wallet_text};
 use crate::settings::change::ChangeGoal;
 
 /// Anybody can register nodes that pay our reward address, so their list needs a bound.
@@ -43,7 +41,7 @@ pub(super) struct NetworkTerms {
     pub sender: Sender,
     /// In coins, for each unit of weight.
     pub collateral: u64,
-    pub unit: &'static str,
+    pub unit: String,
     pub round_ms: u64,
     /// How many blocks of the ledger follow a transaction before it can count, on average.
     pub blocks_to_count: u64,
@@ -57,8 +55,8 @@ pub(super) struct NetworkTerms {
 pub(super) enum Sender {
     /// The owner's wallet, with an operation and data, as on Bismuth.
     Wallet,
-    /// Our tool, with these options, on one of Bitcoin's relatives.
-    Tool(String),
+    /// Any of the wallets of one of Bitcoin's relatives, or our tool.
+    Relative(Box<CoinTerms>),
     /// The command that the network file names. We know nothing of its options.
     Program(String),
 }
@@ -193,18 +191,15 @@ impl Situation {
 
 impl NetworkTerms {
     fn of(network: &Network, registered: usize) -> NetworkTerms {
-        let sender = match (Coin::of(network), network.register_command()) {
-            (Some(coin), _) => {
-                let line = join_line::encode(network).ok();
-                Sender::Tool(tool_options(coin, line.as_deref().unwrap_or("coin.toml")))
-            }
+        let sender = match (CoinTerms::of(network), network.register_command()) {
+            (Some(terms), _) => Sender::Relative(Box::new(terms)),
             (None, Some(command)) => Sender::Program(command.to_owned()),
             (None, None) => Sender::Wallet,
         };
         NetworkTerms {
             sender,
             collateral: network.collateral(),
-            unit: unit_of(network),
+            unit: network.unit().to_owned(),
             round_ms: network.clock.round_ms(),
             blocks_to_count: network.ledger.depth.saturating_add(network.ledger.step / 2),
             needs_endpoint: !network.begins_with_todays_rules(),

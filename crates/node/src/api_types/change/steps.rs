@@ -10,7 +10,10 @@ use hypernode_core::types::pow::{RegistryRequestKind, coins};
 use super::situation::{Entry, Sender, Situation};
 use super::{ChangeStep, LabelledText};
 use crate::api_types::bis_link;
-use crate::api_types::wallet::TOOL;
+use crate::api_types::wallet::{
+    CoinTerms, OldCollateral, Recipe, TOOL, Task, list_recipes, make_program_recipe,
+    make_tool_recipe, shorten_node,
+};
 use crate::settings::change::{ChangeGoal, ChangeKind};
 
 const NO_LEDGER: &str = "This board cannot see the ledger at present. Send nothing until it can.";
@@ -41,6 +44,7 @@ pub(super) fn list(situation: &Situation, goal: &ChangeGoal) -> Vec<ChangeStep> 
         step.fields = Vec::new();
         step.qr = None;
         step.by_hand = None;
+        step.recipes = Vec::new();
     }
     steps
 }
@@ -77,7 +81,7 @@ impl Planner<'_> {
                 let adding = self.add_coins().into_iter();
                 adding.chain([self.end_by_wallet(), self.register_by_wallet()]).collect()
             }
-            Sender::Tool(options) => self.replace_by_tool(options),
+            Sender::Relative(terms) => self.replace_collateral(terms),
             Sender::Program(command) => {
                 vec![self.end_by_spending(), self.register_by_program(command)]
             }
@@ -179,7 +183,7 @@ impl Planner<'_> {
     fn leave(&self) -> ChangeStep {
         match &self.situation.terms.sender {
             Sender::Wallet => self.end_by_wallet(),
-            Sender::Tool(options) => self.end_by_tool(options),
+            Sender::Relative(terms) => self.free_collateral(terms),
             Sender::Program(_) => self.end_by_spending(),
         }
     }
@@ -252,44 +256,94 @@ impl Planner<'_> {
         ChangeStep { text, fields, qr: Some(link), ..step }
     }
 
-    fn replace_by_tool(&self, options: &str) -> Vec<ChangeStep> {
-        let situation = self.situation;
-        let reward = situation.wanted_reward(self.goal);
-        let reward = reward.map(|reward| format!("--reward {reward} ")).unwrap_or_default();
-        let data = situation.data.as_ref().unwrap_or(&situation.node);
-        let arguments = format!("{reward}--weight {} {options} {data}", self.goal.weight);
-
+    fn replace_collateral(&self, terms: &CoinTerms) -> Vec<ChangeStep> {
         let is_done = self.new_entry().is_some();
         let Some(old) = self.data_to_end() else {
-            let text = format!("The old registration has ended. {SEND_ONCE}");
-            let fields = command_field(format!("{TOOL} register {arguments}"));
-            let by_hand = Some("Send the registration yourself.".to_owned());
+            let command = format!("{TOOL} register {}", self.write_arguments(terms));
             let step = if is_done { new_replace_step() } else { self.new_register_step() };
-            return vec![ChangeStep { is_done, text, fields, by_hand, ..step }];
+            return vec![ChangeStep {
+                is_done,
+                text: format!("The old registration has ended. {SEND_ONCE}"),
+                by_hand: Some("Send the registration as `recipes` say.".to_owned()),
+                recipes: self.list_recipes_to_register(terms, None, &command),
+                fields: command_field(command),
+                ..step
+            }];
         };
 
-        let text = format!(
-            "One transaction spends the old collateral, and makes the new one. Your wallet adds any \
-             coins that are missing for that and the fee. {SEND_ONCE}"
-        );
-        let fields = command_field(format!("{TOOL} change --from {old} {arguments}"));
-        let by_hand = Some(format!("{} Then send the new registration.", self.advise_spending()));
-        let mut steps = vec![ChangeStep { is_done, text, fields, by_hand, ..new_replace_step() }];
+        let command =
+            format!("{TOOL} change --from {} {}", shorten_node(&old), self.write_arguments(terms));
+        let old_collateral = self.describe_old_collateral(terms);
+        let mut steps = vec![ChangeStep {
+            is_done,
+            text: format!(
+                "One transaction spends the old collateral, and makes the new one. {SEND_ONCE}"
+            ),
+            by_hand: Some("Send that transaction as `recipes` say.".to_owned()),
+            recipes: self.list_recipes_to_register(terms, Some(old_collateral), &command),
+            fields: command_field(command),
+            ..new_replace_step()
+        }];
 
         // Our transaction ends the old registration and makes the new one in the same seal. If the
         // new one is sealed while the old one stands, the holder has used other coins.
         if is_done && self.is_new_entry_sealed() {
-            steps.push(self.end_by_tool(options));
+            steps.push(self.free_collateral(terms));
         }
         steps
     }
 
-    fn end_by_tool(&self, options: &str) -> ChangeStep {
+    /// What the tool's `register` and `change` need to know of the new registration.
+    fn write_arguments(&self, terms: &CoinTerms) -> String {
+        let reward = self.situation.wanted_reward(self.goal);
+        let reward = reward.map(|reward| format!("--reward {reward} ")).unwrap_or_default();
+        let node = shorten_node(self.new_data());
+        format!("{reward}--weight {} {} {node}", self.goal.weight, terms.tool_options)
+    }
+
+    fn new_data(&self) -> &str {
+        self.situation.data.as_ref().unwrap_or(&self.situation.node)
+    }
+
+    /// If the board has only a hash of the reward address, it cannot write the payload. The tool
+    /// can, since it finds that address in the wallet.
+    fn list_recipes_to_register(
+        &self,
+        terms: &CoinTerms,
+        old: Option<OldCollateral>,
+        command: &str,
+    ) -> Vec<Recipe> {
+        let reward = self.situation.wanted_reward(self.goal).map_or("", String::as_str);
+        let Some(new) = terms.plan_collateral(self.new_data(), self.goal.weight, reward) else {
+            return vec![make_tool_recipe(command)];
+        };
+        let task = match old {
+            Some(old) => Task::Change(old, new),
+            None => Task::Register(new),
+        };
+        list_recipes(terms, &task, command)
+    }
+
+    /// The collateral of the registration that has yet to end.
+    fn describe_old_collateral(&self, terms: &CoinTerms) -> OldCollateral {
+        if let Some(own) = &self.situation.own
+            && !self.goal.kind.replaces_board()
+        {
+            return terms.describe_collateral(own.weight, own.owner.as_deref());
+        }
+        let old_board = self.situation.old_board(self.goal);
+        terms.describe_collateral(old_board.map_or(self.goal.weight, |old| old.weight), None)
+    }
+
+    fn free_collateral(&self, terms: &CoinTerms) -> ChangeStep {
         let data = self.data_to_end().unwrap_or_default();
+        let command = format!("{TOOL} leave {} {}", terms.tool_options, shorten_node(&data));
+        let task = Task::Leave(self.describe_old_collateral(terms));
         ChangeStep {
             text: format!("This makes the collateral free to spend in your wallet. {SEND_ONCE}"),
-            fields: command_field(format!("{TOOL} leave {options} {data}")),
             by_hand: Some(self.advise_spending()),
+            recipes: list_recipes(terms, &task, &command),
+            fields: command_field(command),
             ..self.new_end_step()
         }
     }
@@ -307,7 +361,7 @@ impl Planner<'_> {
     fn advise_spending(&self) -> String {
         let mut advice = "Spend the collateral to an address of your own".to_owned();
         if !self.goal.kind.replaces_board()
-            && matches!(self.situation.terms.sender, Sender::Tool(_))
+            && matches!(self.situation.terms.sender, Sender::Relative(_))
             && let Some(own) = &self.situation.own
             && let Some(output) = &own.owner
         {
@@ -317,13 +371,13 @@ impl Planner<'_> {
     }
 
     fn register_by_program(&self, command: &str) -> ChangeStep {
-        let data = self.situation.data.as_ref().unwrap_or(&self.situation.node);
         let text = format!(
             "Add the command's options for weight {} and for your reward address. {SEND_ONCE}",
             self.goal.weight
         );
-        let fields = command_field(format!("{command} {data}"));
-        ChangeStep { text, fields, ..self.new_register_step() }
+        let command = format!("{command} {}", self.new_data());
+        let recipes = vec![make_program_recipe(&command)];
+        ChangeStep { text, recipes, fields: command_field(command), ..self.new_register_step() }
     }
 
     fn is_new_entry_sealed(&self) -> bool {

@@ -7,14 +7,17 @@ use hypernode_core::rules::registry::Registry;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::hash::hash;
+use hypernode_core::types::hex;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::{
-    COIN, PowAddress, PowBlock, PowRow, RegistryRequest, RegistryRequestKind, units_of_decimal,
+    COIN, Coin, PowAddress, PowBlock, PowRow, RegistryRequest, RegistryRequestKind,
+    units_of_decimal,
 };
 
 use super::situation::{CurrentLedger, Entry, NetworkTerms, Sender, Standing};
 use super::*;
+use crate::api_types::wallet::CoinTerms;
 
 const OWNER: &str = "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa";
 const PAYEE: &str = "bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb";
@@ -104,7 +107,7 @@ impl Ledger {
             terms: NetworkTerms {
                 sender: Sender::Wallet,
                 collateral: 10_000,
-                unit: "coins",
+                unit: "coins".to_owned(),
                 round_ms: HOUR_MS,
                 blocks_to_count: 35,
                 needs_endpoint: true,
@@ -173,7 +176,11 @@ fn owners() -> impl Iterator<Item = (u8, i128)> {
 }
 
 fn on_litecoin(situation: Situation) -> Situation {
-    let sender = Sender::Tool("--network LINE".to_owned());
+    let mut network = Network::main();
+    "litecoin".parse::<Coin>().unwrap().put_into(&mut network);
+    let mut terms = CoinTerms::of(&network).unwrap();
+    terms.tool_options = "--network LINE".to_owned();
+    let sender = Sender::Relative(Box::new(terms));
     let given = IntendedRegistration { reward: Some(PAYEE.to_owned()), ..Default::default() };
     let ledger = situation.ledger.map(|it| CurrentLedger { other_node: None, balance: None, ..it });
     Situation { terms: NetworkTerms { sender, ..situation.terms }, given, ledger, ..situation }
@@ -367,7 +374,10 @@ fn no_transaction_is_shown_while_it_could_be_refused() {
     let goal = ledger.situation(2).make_goal(ChangeKind::NewBoard, &Default::default()).unwrap();
     let is_withheld = |situation: &Situation| {
         let step = plan(situation, &goal).next_step().unwrap().clone();
-        step.obstacle.is_some() && step.fields.is_empty() && step.qr.is_none()
+        step.obstacle.is_some()
+            && step.fields.is_empty()
+            && step.qr.is_none()
+            && step.recipes.is_empty()
     };
 
     assert!(is_withheld(&Situation { ledger: None, ..ledger.situation(2) }));
@@ -438,6 +448,24 @@ fn one_command_replaces_the_old_board_on_bitcoins_relatives() {
 
     situation.old_boards.clear();
     assert_eq!(command(&situation), format!("python3 hypernode-wallet register {new}"));
+}
+
+#[test]
+fn top_up_gives_the_new_payload_while_the_old_registration_stands() {
+    let mut situation = on_litecoin(Ledger::new(1, 0, "").situation(1));
+    let script = format!("0014{}", "ab".repeat(20));
+    let litecoin: Coin = "litecoin".parse().unwrap();
+    situation.given.reward = litecoin.address_of(&hex::decode(&script).unwrap());
+    let txid = "cd".repeat(32);
+    situation.own.as_mut().unwrap().owner = Some(format!("{txid}:0"));
+    let goal = situation.make_goal(ChangeKind::TopUp, &ChangeRequest::default()).unwrap();
+
+    let change = plan(&situation, &goal);
+
+    let recipes = &change.next_step().unwrap().recipes;
+    let desktop = recipes.iter().find(|recipe| recipe.wallet == "desktop").unwrap();
+    let line = desktop.steps.iter().rev().find_map(|step| step.line.as_ref()).unwrap();
+    assert!(line.text.contains(&txid) && line.text.contains(&format!("0216{script}")), "{line:?}");
 }
 
 #[test]

@@ -121,7 +121,7 @@ pub(super) fn describe(
     document.change = ChangeDocument::find(&situation, goal);
     document.old_boards = situation.old_boards;
     if let Some(wallet) = &mut document.wallet {
-        wallet.release = find_release();
+        wallet.set_release(find_release());
     }
     if let Some(turns) = engine.turns(request.now().wall) {
         document.add_turns(&turns, request.now().wall);

@@ -7,8 +7,9 @@ use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{Founder, LedgerReader, LedgerRules, Network};
 use hypernode_core::types::pow::Coin;
+use hypernode_core::types::pow::profile::CoinProfile;
 use hypernode_node::api_types::join_line::JoinLineDocument;
-use hypernode_node::api_types::wallet::tool_options;
+use hypernode_node::api_types::wallet::{shorten_node, tool_options};
 use hypernode_services::new_node::{NewNode, systemd};
 use hypernode_services::server::coin_node::CoinNode;
 use hypernode_services::server::{self, LedgerSource, follower};
@@ -181,6 +182,8 @@ impl New {
         if let Some(command) = &self.register_with {
             network.set_register_command(command).map_err(|error| invalid_network(&error))?;
         }
+        CoinProfile::read_options(network)
+            .map_err(|error| CommandError::usage(format!("--register-with: {error}")))?;
         Ok(())
     }
 
@@ -281,20 +284,23 @@ fn print_registrations(
     out: &mut Output,
 ) -> Result<(), CommandError> {
     let (source, how) = match Coin::of(network) {
-        Some(coin) => {
-            ("a wallet", format!("hypernode-wallet register {}", tool_options(coin, line_or_file)))
-        }
+        Some(_) => (
+            "a wallet",
+            format!("hypernode-wallet register {}", tool_options(network, line_or_file)),
+        ),
         None => (
             "an address",
             network.register_command().unwrap_or("operation hypernode:register, data").to_owned(),
         ),
     };
     out.line(format_args!(
-        "1. Register each founder on the ledger, from {source} of its own that holds {} coins plus the fee:",
-        network.collateral()
+        "1. Register each founder on the ledger, from {source} of its own that holds {} {} plus the fee:",
+        network.collateral(),
+        network.unit()
     ))?;
     for (founder, FounderRegistration { data, .. }) in network.founders.iter().zip(registrations) {
         let who = founder_title(network, founder);
+        let data = if Coin::of(network).is_some() { shorten_node(data) } else { data };
         out.verbatim(format_args!("     {who}: {how} {data}"))?;
     }
     if Coin::of(network).is_some() {
