@@ -72,3 +72,4 @@ def test_holder_answers_the_poll_of_the_manual_and_the_public_list_shows_it(netw
     for command, expected in ("notice", "your answer"), ("status", "The coin forks on 1 March"):
         screen = holder.sees(command)[1]
         assert expected in screen and max(map(len, screen.splitlines())) <= COLUMNS, screen
+    assert holder.sees("status")[1].splitlines()[1].startswith("notice ")

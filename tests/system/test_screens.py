@@ -42,9 +42,9 @@ class Holder:
     def finds(self, pattern):
         return wait(pattern, 120, lambda: re.search(pattern, self.log.read_text()))[1]
 
-    def sees(self, command):
+    def sees(self, command, columns=COLUMNS):
         words = [self.network.program, *command.split()]
-        return on_screen(lambda **streams: subprocess.Popen(words, cwd=self.network.directory, **streams))
+        return on_screen(lambda **streams: subprocess.Popen(words, cwd=self.network.directory, **streams), columns)
 
     def asks(self, command, node="node-1"):
         config = self.network.directory / "devnet" / node
@@ -138,7 +138,10 @@ def test_holder_sees_what_was_earned_and_for_whom(network, pytestconfig):
     with urllib.request.urlopen(request) as answer:
         owner = json.load(answer)["given"]["owner"]
     wait("node-6 to be away", 60, lambda: '"away"' in get(host, "/overview/masternodes")[1])
-    assert re.search(rf"\nearned .*\n +week .*\nreward to {owner}\n", holder.sees("status")[1])
+    glance = holder.sees("status")[1]
+    assert re.search(rf"(?s)\npaid .*\nnext pay .*\nearned .*\nreward to {owner}\nboard .*\nround ", glance), glance
+    narrow = holder.sees("status", columns=40)[1]
+    assert narrow.count("\n") < ROWS and all(len(line) <= 40 or owner in line for line in narrow.splitlines()), narrow
     assert owner in holder.sees("rewards")[1]
 
     check_widths(holder)

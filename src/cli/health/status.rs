@@ -1,6 +1,7 @@
 //! `status`: how a node is, on one screen.
 
 use std::fmt::Display;
+use std::path::Path;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
@@ -22,7 +23,7 @@ use hypernode_core::contract::status::{
     ClockStatus, ConflictStatus, EvidenceStatus, PeerCounts, SealStatus, Status, SyncStatus,
 };
 use hypernode_core::report::ages::{idle_ms_until_next_beat, seal_age};
-use hypernode_core::report::health::{Health, Verdict};
+use hypernode_core::report::health::{Health, Reason, Verdict};
 use hypernode_core::types::clock::{SealIndex, Timestamp};
 use hypernode_core::types::name::{Name, title};
 use hypernode_core::types::text::plain;
@@ -32,13 +33,17 @@ use hypernode_units::date;
 use hypernode_units::duration::{format_precise, words};
 use hypernode_units::number::format_count;
 
+use self::board::{Board, Reading};
+use self::layout::Size;
 use super::alerts;
 use super::duties::{describe_counts, list_turns};
 use crate::side_products::SIDE_PRODUCTS;
 
 pub(crate) mod beside;
+mod board;
 mod history;
 pub(crate) mod holder;
+mod layout;
 mod ledger;
 pub(crate) mod reach;
 mod screen;
@@ -53,10 +58,12 @@ const OFFENCES_SHOWN_MAX: usize = 5;
 /// How often `--follow` wants a sign of life.
 const FOLLOW_SECONDS: u64 = 10;
 const HOUR_MS: u64 = 3_600_000;
+/// The width of the labels, with the space after them.
+const LABEL_COLUMNS: usize = 10;
 /// The width of the text after the labels.
-const TEXT_WIDTH: usize = COLUMNS - 10;
+const TEXT_WIDTH: usize = COLUMNS - LABEL_COLUMNS;
 
-/// Show how a node is: health, standing, next turn, earnings, seal, peers.
+/// Show how a node is: notices, health, standing, pay, board, round, peers.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "status")]
 pub(crate) struct StatusCommand {
@@ -87,6 +94,8 @@ pub(crate) struct StatusCommand {
 /// right below the health.
 pub(crate) struct Lines {
     paragraphs: Vec<Paragraph>,
+    /// What is wrong, without colours and line breaks, for the short status.
+    problems: Vec<Problem>,
     style: Style,
     names: MemberNames,
 }
@@ -97,12 +106,55 @@ struct Paragraph {
     text: String,
     /// Whether it is shown before the others.
     is_first: bool,
-    is_problem: bool,
+}
+
+/// A text about something that the owner should see, with the label of its paragraph.
+struct Problem {
+    label: String,
+    text: String,
+    tone: Tone,
+}
+
+/// The colour of a text.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Tone {
+    Plain,
+    Good,
+    Warn,
+    Bad,
+}
+
+impl Tone {
+    fn warn_if(is_wrong: bool) -> Tone {
+        if is_wrong { Tone::Warn } else { Tone::Plain }
+    }
+
+    fn of_health(health: Health) -> Tone {
+        match health {
+            Health::Healthy => Tone::Good,
+            Health::Starting | Health::Syncing => Tone::Warn,
+            Health::Degraded | Health::Halted | Health::StorageFailed => Tone::Bad,
+        }
+    }
+
+    /// A reason that leaves the node healthy is a hint, and no good news.
+    fn of_reason(reason: &Reason) -> Tone {
+        if reason.health == Health::Healthy { Tone::Plain } else { Tone::of_health(reason.health) }
+    }
+
+    fn paint(self, style: Style, text: &str) -> String {
+        match self {
+            Tone::Plain => text.to_owned(),
+            Tone::Good => style.good(text),
+            Tone::Warn => style.warn(text),
+            Tone::Bad => style.bad(text),
+        }
+    }
 }
 
 impl Lines {
     pub(crate) fn new(style: Style) -> Lines {
-        Lines { paragraphs: Vec::new(), style, names: MemberNames::default() }
+        Lines { paragraphs: Vec::new(), problems: Vec::new(), style, names: MemberNames::default() }
     }
 
     fn member(&self, name: Option<Name>, address: &str) -> String {
@@ -118,16 +170,21 @@ impl Lines {
                 label: label.to_owned(),
                 text: line,
                 is_first: false,
-                is_problem: false,
             }),
         }
     }
 
-    /// Shows the paragraph that was added last among the first ones.
-    fn move_up(&mut self) {
+    /// Adds a line about a problem, without wrapping it.
+    fn put_problem(&mut self, label: &str, text: &str, tone: Tone) {
+        self.put(label, tone.paint(self.style, text));
+        self.mark_problem(text, tone);
+    }
+
+    /// Notes that the text which was added last is a problem, and moves its paragraph up.
+    fn mark_problem(&mut self, text: &str, tone: Tone) {
         if let Some(last) = self.paragraphs.last_mut() {
             last.is_first = true;
-            last.is_problem = true;
+            self.problems.push(Problem { label: last.label.clone(), text: text.to_owned(), tone });
         }
     }
 
@@ -139,7 +196,7 @@ impl Lines {
             label = "";
         }
         if !is_well {
-            self.move_up();
+            self.mark_problem(text, Tone::Warn);
         }
     }
 
@@ -216,28 +273,42 @@ fn render(
         return Ok((text, exit));
     }
 
+    let board = Board::read(global, api, &answer).describe(&answer.verdict);
     let mut lines = Lines { names: out.names().clone(), ..Lines::new(out.style()) };
-    answer.verdict.reasons.retain(|reason| !REASONS_WITH_OWN_LINES.contains(&reason.code.as_str()));
-    if let (Some(document), Some(status)) = (&answer.holder, &answer.status) {
-        holder::add_holder(
-            &mut lines,
-            document,
-            answer.verdict.health,
-            status.time,
-            global.config(),
-        );
-        holder::remove_repeated_reasons(&document.status, &mut answer.verdict);
-    }
-    add_status(&mut lines, &answer);
+    describe_in_full(&mut lines, &mut answer, &board, global.config());
     if let Some(start) = answer.status.as_ref().and_then(|status| find_future_start(global, status))
     {
-        lines.put("network", format!("begins on {}", date::format_to_second(start)));
-        lines.move_up();
+        let text = format!("begins on {}", date::format_to_second(start));
+        lines.put_problem("network", &text, Tone::Plain);
     }
     beside::add_extra_status(&mut lines, &answer, (SIDE_PRODUCTS.summarise_monitors)(api));
 
-    let screen_text = if is_short { screen::render(&answer, &lines) } else { lines.render() };
-    Ok((screen_text, exit))
+    if is_short {
+        return Ok((screen::render(&answer, &board, &lines, Size::of_terminal()), exit));
+    }
+    Ok((lines.render(), exit))
+}
+
+/// Adds the long status of the holder, the core and the board. The reasons that get lines of their
+/// own are taken out of `answer`.
+fn describe_in_full(
+    lines: &mut Lines,
+    answer: &mut StatusDocument,
+    board: &Reading,
+    config: Option<&Path>,
+) {
+    answer.verdict.reasons.retain(|reason| !REASONS_WITH_OWN_LINES.contains(&reason.code.as_str()));
+    if let (Some(document), Some(status)) = (&answer.holder, &answer.status) {
+        holder::add_holder(lines, document, answer.verdict.health, status.time, config);
+        holder::remove_repeated_reasons(&document.status, &mut answer.verdict);
+    }
+    add_status(lines, answer);
+    lines.add("board", &board.text, !board.is_bad);
+    lines.add("version", &describe_version(answer), true);
+}
+
+fn describe_version(answer: &StatusDocument) -> String {
+    format!("{}, running for {}", answer.version, words(answer.process_ms))
 }
 
 /// When the network begins, if it has not begun. The node does not report that, so it is read from
@@ -340,22 +411,18 @@ pub(super) fn add_status(lines: &mut Lines, answer: &StatusDocument) {
 
 /// Adds the lines about refused signatures and blocks, conflicting seals, and who signed twice.
 fn add_conflicts(lines: &mut Lines, report: &Status) {
-    let style = lines.style;
     if report.refused_signature > 0 {
         let refused = format_count(report.refused_signature, "conflicting signature");
-        lines.put("signing", style.warn(format_args!("{refused} refused")));
-        lines.move_up();
+        lines.put_problem("signing", &format!("{refused} refused"), Tone::Warn);
     }
     for (code, refused) in &report.refused_blocks {
         lines.put("refused", format!("{}: {code}", format_count(*refused, "block")));
     }
     for conflict in report.seal_conflicts.iter().take(OFFENCES_SHOWN_MAX) {
-        lines.put("seals", style.bad(conflict_line(conflict)));
-        lines.move_up();
+        lines.put_problem("seals", &conflict_line(conflict), Tone::Bad);
     }
     for text in offence_lines(&report.evidence, report.evidence_count) {
-        lines.put("evidence", style.warn(text));
-        lines.move_up();
+        lines.put_problem("evidence", &text, Tone::Warn);
     }
 }
 
@@ -454,10 +521,10 @@ fn offence_lines(evidence: &[EvidenceStatus], count: u64) -> Vec<String> {
 
 /// Health, and a paragraph for each reason.
 fn add_health(lines: &mut Lines, verdict: &Verdict) {
-    lines.put("health", paint(verdict.health, verdict.health.name(), lines.style));
+    lines.put("health", Tone::of_health(verdict.health).paint(lines.style, verdict.health.name()));
     for reason in &verdict.reasons {
         for line in wrapped(&reason.text) {
-            lines.put("", paint(reason.health, &line, lines.style));
+            lines.put("", Tone::of_reason(reason).paint(lines.style, &line));
         }
     }
 }
@@ -465,16 +532,6 @@ fn add_health(lines: &mut Lines, verdict: &Verdict) {
 /// Wraps a text into lines that fit after the labels.
 fn wrapped(text: &str) -> Vec<String> {
     wrap(text, TEXT_WIDTH).split('\n').map(str::to_owned).collect()
-}
-
-/// Colours a text by the severity of `health`.
-fn paint(health: Health, text: &str, style: Style) -> String {
-    match health {
-        Health::Healthy if text == health.name() => style.good(text),
-        Health::Healthy => text.to_owned(),
-        Health::Starting | Health::Syncing => style.warn(text),
-        Health::Degraded | Health::Halted | Health::StorageFailed => style.bad(text),
-    }
 }
 
 /// Who this node is. Other commands and other people ask for the address, so it is shown beside the

@@ -11,10 +11,10 @@ COLUMNS, ROWS = 80, 24
 COMMAND_SECONDS_MAX = 120
 
 
-def on_screen(start: Callable[..., subprocess.Popen[bytes]]) -> tuple[int, str]:
+def on_screen(start: Callable[..., subprocess.Popen[bytes]], columns: int = COLUMNS) -> tuple[int, str]:
     """The exit code and the text, without colours. `start` gets the options `stdout` and `stderr`."""
     ours, theirs = os.openpty()
-    termios.tcsetwinsize(theirs, (ROWS, COLUMNS))
+    termios.tcsetwinsize(theirs, (ROWS, columns))
     process = start(stdout=theirs, stderr=theirs)
     os.close(theirs)
     printed = b""

@@ -51,9 +51,12 @@ fn add_notice(lines: &mut Lines, NoticeText { text, answers, .. }: &NoticeText) 
     if answers.is_empty() {
         lines.add("notice", &format!("The maintainers say: {text}"), false);
     } else {
-        lines.add("poll", &format!("{text} `hypernode notice` shows the answers."), false);
+        lines.add("poll", &describe_poll(text), false);
     }
-    lines.move_up();
+}
+
+pub(super) fn describe_poll(question: &str) -> String {
+    format!("{question} `hypernode notice` shows the answers.")
 }
 
 pub(crate) fn away_sentence(AwayDocument { member, since, switched_off }: &AwayDocument) -> String {

@@ -16,6 +16,9 @@ use hypernode_units::duration::words;
 
 use super::Lines;
 
+pub(super) const HALTED_MESSAGE: &str =
+    "This node was registered at its last seal, but it no longer votes or forges.";
+
 /// Adds all answers for the holder.
 pub(super) fn add_holder(
     lines: &mut Lines,
@@ -30,7 +33,10 @@ pub(super) fn add_holder(
     } else {
         add_standing(lines, registration);
     }
+    let earlier_problems = lines.problems.len();
     add_registration(lines, document, now, config);
+    // The short status has lines of its own for the registration, and shows none of its steps.
+    lines.problems.truncate(earlier_problems);
     if has_wallet_steps(document) {
         lines.add_unwrapped("steps", &register_command(config));
     }
@@ -66,7 +72,7 @@ pub(super) fn add_holder(
 }
 
 /// Adds what the holder has received, and what comes next.
-pub(super) fn add_income(lines: &mut Lines, shares: &SharesDocument) {
+fn add_income(lines: &mut Lines, shares: &SharesDocument) {
     // A node that cannot read its list of payouts still knows the last one.
     let Some(income) = &shares.income else {
         if let Some(payout) = &shares.last_payout {
@@ -95,11 +101,15 @@ pub(super) fn present_payee(holder: &HolderStatus) -> Option<&String> {
 }
 
 /// Names the payees of earlier registrations that have shares, except for the present payee.
-pub(super) fn add_earlier_payees(lines: &mut Lines, document: &MasternodeDocument) {
+fn add_earlier_payees(lines: &mut Lines, document: &MasternodeDocument) {
     let present = present_payee(&document.status);
     for payee in document.shares.payees().into_iter().filter(|payee| Some(*payee) != present) {
-        lines.add("", &format!("The shares of an earlier registration go to {payee}."), true);
+        lines.add("", &describe_earlier_payee(payee), true);
     }
+}
+
+pub(super) fn describe_earlier_payee(payee: &str) -> String {
+    format!("The shares of an earlier registration go to {payee}.")
 }
 
 /// Adds where the registration stands.
@@ -120,13 +130,23 @@ pub(super) fn is_active_but_halted(registration: &RegistrationStatus, health: He
     registration.stage == Stage::Active && health == Health::Halted
 }
 
-pub(super) fn add_halted_standing(lines: &mut Lines) {
+fn add_halted_standing(lines: &mut Lines) {
     lines.put("standing", lines.style.bad("Halted"));
-    lines.add(
-        "",
-        "This node was registered at its last seal, but it no longer votes or forges.",
-        true,
-    );
+    lines.add("", HALTED_MESSAGE, true);
+}
+
+/// What the holder has to do or to wait for, and for how long.
+pub(super) fn describe_next_step(
+    registration: &RegistrationStatus,
+    now: Timestamp,
+) -> Option<String> {
+    let next = registration.next.as_ref()?;
+    let when = match registration.next_at.map(|at| at.since(now)) {
+        Some(wait_ms @ 1_000..) => &format!(" Expect that in about {}.", words(wait_ms)),
+        Some(_) => " Expect that with the next seal.",
+        None => "",
+    };
+    Some(format!("{next}{when}"))
 }
 
 /// Adds the details of the registration, and what to send. On Bitcoin's relatives that depends on
@@ -142,13 +162,8 @@ pub(crate) fn add_registration(
         lines.add_unwrapped("was sent", data);
     }
 
-    if let Some(next) = &registration.next {
-        let when = match registration.next_at.map(|at| at.since(now)) {
-            Some(wait_ms @ 1_000..) => &format!(" Expect that in about {}.", words(wait_ms)),
-            Some(_) => " Expect that with the next seal.",
-            None => "",
-        };
-        lines.add("next", &format!("{next}{when}"), true);
+    if let Some(next) = describe_next_step(registration, now) {
+        lines.add("next", &next, true);
     }
 
     // The addresses of an ended registration are left out, since the holder could take them for
@@ -197,7 +212,7 @@ fn add_what_to_send(lines: &mut Lines, document: &MasternodeDocument, config: Op
     lines.add_verdict(transaction, unit, config);
 }
 
-fn find_open_change(document: &MasternodeDocument) -> Option<&ChangeDocument> {
+pub(super) fn find_open_change(document: &MasternodeDocument) -> Option<&ChangeDocument> {
     document.change.as_ref().filter(|change| !change.is_done)
 }
 
