@@ -140,8 +140,8 @@ def test_holder_sees_what_was_earned_and_for_whom(network, pytestconfig):
     wait("node-6 to be away", 60, lambda: '"away"' in get(host, "/overview/masternodes")[1])
     glance = holder.sees("status")[1]
     assert re.search(rf"(?s)\npaid .*\nnext pay .*\nearned .*\nreward to {owner}\nboard .*\nround ", glance), glance
-    narrow = holder.sees("status", columns=40)[1]
-    assert narrow.count("\n") < ROWS and all(len(line) <= 40 or owner in line for line in narrow.splitlines()), narrow
+    narrow = holder.sees("status", columns=40)[1].partition("--config\n")[2].splitlines()
+    assert 0 < len(narrow) < ROWS and all(len(line) <= 40 or line == owner for line in narrow), narrow
     assert owner in holder.sees("rewards")[1]
 
     check_widths(holder)

@@ -63,7 +63,7 @@ const LABEL_COLUMNS: usize = 10;
 /// The width of the text after the labels.
 const TEXT_WIDTH: usize = COLUMNS - LABEL_COLUMNS;
 
-/// Show how a node is: notices, health, standing, pay, board, round, peers.
+/// Show how a node is: notices, health, standing, pay, board, next turn.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "status")]
 pub(crate) struct StatusCommand {

@@ -155,9 +155,8 @@ impl Entry {
         let mut rows = Vec::new();
         let mut label = self.label.as_str();
         for line in lines {
-            // A long value gives up its indent if that makes it fit.
-            let indent = columns.checked_sub(width(&line)).unwrap_or(LABEL_COLUMNS);
-            let indent = indent.min(LABEL_COLUMNS);
+            // A long value gives up its indent, and then needs a row below its label.
+            let indent = columns.saturating_sub(width(&line)).min(LABEL_COLUMNS);
             if indent < LABEL_COLUMNS && !label.is_empty() {
                 rows.push(label.to_owned());
                 label = "";
@@ -343,8 +342,8 @@ mod tests {
     #[test]
     fn rows_that_the_terminal_adds_to_a_long_value_are_counted() {
         let entries = [Entry::new(Kind::Daily, "reward to", &"x".repeat(62), Tone::Plain)];
-        assert!(fit_plain(&entries, 40, 5).contains("reward to"));
-        assert_eq!(fit_plain(&entries, 40, 4), FOOTER);
+        assert!(fit_plain(&entries, 40, 6).contains("reward to"));
+        assert_eq!(fit_plain(&entries, 40, 5), FOOTER);
     }
 
     #[test]

@@ -108,12 +108,12 @@ fn show(answer: &mut StatusDocument, size: Size) -> String {
     for text in [&screen, &coloured] {
         // All output is wrapped once more, and the terminal breaks what is still too long.
         let printed = wrap(text, size.columns);
+        assert_eq!(printed, *text, "the layout must have made every break itself");
         let rows: usize = printed.lines().map(|line| width(line).div_ceil(size.columns)).sum();
         assert!(rows + 2 <= size.rows, "{printed}");
     }
     for line in screen.lines() {
-        let ends_with_long_word = line.split(' ').next_back().map(width) > Some(size.columns);
-        assert!(width(line) <= size.columns || ends_with_long_word, "{screen}");
+        assert!(width(line) <= size.columns || !line.contains(' '), "{screen}");
     }
     screen
 }
@@ -250,7 +250,7 @@ fn notice_in_wide_characters_without_spaces_fits() {
 fn screen_fits_terminals_of_many_sizes() {
     let mut answer = troubled_holder();
     add_many_warnings(&mut answer);
-    for (columns, rows) in [(32, 24), (39, 20), (45, 30), (57, 16), (79, 50)] {
+    for (columns, rows) in [(32, 24), (39, 20), (45, 30), (40, 70), (57, 16), (79, 50)] {
         let screen = show(&mut answer, Size { columns, rows });
         assert_says(&screen, &["notice", "poll", PAID, NEXT_PAY]);
     }
