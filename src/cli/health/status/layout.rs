@@ -1,8 +1,8 @@
 //! Fits the texts of the short `status` on a terminal.
 //!
 //! There can be far more to say than a screen holds, and what scrolls away is the top, where the
-//! notices are. So each text has a [`Kind`], and the rows are handed out to the kinds in the order of
-//! [`GRANTS`]. A text that is cut ends with `…`, and the last row counts the problems that got none.
+//! notices are. So each text has a [`Kind`], and the rows are handed out to the kinds in the order
+//! of [`GRANTS`]. A text that is cut ends with `…`, and the last row counts the hidden problems.
 
 use std::io;
 
@@ -92,8 +92,8 @@ pub(super) struct Size {
 }
 
 impl Size {
-    /// The size of standard output. Lines do not grow beyond [`COLUMNS`], since they would be hard to
-    /// read.
+    /// The size of standard output. Lines do not grow beyond [`COLUMNS`], since they would be hard
+    /// to read.
     pub(super) fn of_terminal() -> Size {
         match tcgetwinsize(io::stdout()) {
             Ok(size) if size.ws_col > 0 && size.ws_row > 0 => Size {
