@@ -27,6 +27,8 @@ class CoinNode:
         self.directory = directory
         self.rpc_port = rpc_port
         self.node = None
+        # The program with a window and its screen, if that runs in place of the daemon: see `console_window.py`.
+        self.window_command = ()
 
     @classmethod
     def programs_folder(cls):
@@ -57,7 +59,8 @@ class CoinNode:
         words = ["-regtest", f"-datadir={self.directory}", self.isolation, "-dnsseed=0", "-keypool=5", "-dbcache=16"]
         # Debian's wrapper writes into the home directory.
         environment = self.network.environment | {"HOME": str(self.directory)}
-        command = [self.daemon, *words, *self.node_options, *options]
+        program = self.window_command or [self.daemon]
+        command = [*program, *words, *self.node_options, *options]
         self.node = self.network.spawn_here(self.daemon.name, *command, env=environment)
         wait(self.daemon.name, 120, lambda: self.call("getblockchaininfo"), pause=0.2)
 
