@@ -9,8 +9,8 @@
  *   summary: string, weight: number, reward: string | null, old_node: string | null, costs: Array<{id: string, label: string,
  *   text: string}>, steps: Array<ChangeStep>, old_board_notice: string | null}} Change
  * @typedef {{id: string, title: string, is_done: boolean, text: string, obstacle: string | null, refusal: string | null,
- *   expected_at: number | null, fields: Array<{id: string, label: string, text: string}>, qr: string | null,
- *   by_hand: string | null}} ChangeStep
+ *   expected_at: number | null, fields: Array<{id: string, label: string, text: string}>, qr: string | null, by_hand: string | null,
+ *   recipes: Array<Recipe>}} ChangeStep
  * @typedef {{days: Array<number>, members: Array<Past>}} Days
  * @typedef {{kind: string, subject: string, name: string | null, weight: number | null, value: number | null, replaces: string | null,
  *   yes: Array<string>, percent: number, needed: number, warning: string | null, voted: boolean, decision: {admit?: {name: string,
@@ -69,10 +69,12 @@
  *   per_round: string | null, earliest_end: number, block_share: string | null, then: Array<{from: number, amount: string | null,
  *   per_round: string | null, block_share: string | null}>, ticker: string | null}, to: number, due_at: number, overdue_at: number,
  *   is_overdue: boolean, message: string} | null, income: Income | null}, wallet: {coin: string | null, unit: string,
- *   choices: Array<{weight: number, amount: string, payload: string, command: string}>, leave_command: string | null,
- *   network_file: string | null, release: {url: string, keys: Array<string>} | null} | null, large_payees: Array<string>,
- *   link: string | null, change: Change | null, old_boards: Array<{address: string, data: string, weight: number, reward: string | null,
- *   is_registered: boolean, is_running: boolean}>}} Masternode
+ *   choices: Array<{weight: number, amount: string, payload: string, command: string, recipes: Array<Recipe>}>,
+ *   leave_command: string | null, network_file: string | null, release: {url: string, keys: Array<string>} | null,
+ *   tool_steps: Array<{text: string, links: Array<string>, line: {id: string, label: string, text: string} | null,
+ *   blanks: Array<{name: string, label: string}>}>, recipes: Array<Recipe>, needs: string | null, causes: Array<string>} | null,
+ *   large_payees: Array<string>, link: string | null, change: Change | null, old_boards: Array<{address: string, data: string,
+ *   weight: number, reward: string | null, is_registered: boolean, is_running: boolean}>}} Masternode
  * @typedef {{name: string, state: "new" | "up" | "away" | "void", unknown: boolean, silent: boolean, since: number | null, votes: boolean,
  *   own: boolean, connected: boolean, round_trip_ms: number | null}} Member
  * @typedef {{members: Array<Listed>, public: boolean, total: number, matching: number, follow_missing: Array<string>,
@@ -136,6 +138,8 @@
  * @typedef {{code: string, health: "healthy" | "starting" | "syncing" | "degraded" | "halted" | "storage_failed", text: string,
  *   title: string, advice: string | null, link: [string, string] | null,
  *   kind: "warning" | "task" | "tip" | "progress" | "cause" | "joining" | "rejected" | "silent"}} Reason
+ * @typedef {{wallet: string, title: string, needs_tool: boolean, steps: Array<{text: string, links: Array<string>, line: {id: string,
+ *   label: string, text: string} | null, blanks: Array<{name: string, label: string}>}>}} Recipe
  * @typedef {{round: number, starts_at: number, forged_until: number, ends_at: number, voting_starts_at: number, sealed: boolean,
  *   final: boolean, slots: Array<Slot>}} Round
  * @typedef {{at: number, seconds: number, healthy_seconds: number, cpu_ms: number, memory_bytes: number, database_bytes: number,
