@@ -1,7 +1,7 @@
 //! The route of the maintainer's screen. The metrics have the same figures.
 
 use hypernode_core::report::facts::Facts;
-use hypernode_core::report::health::{Health, Verdict};
+use hypernode_core::report::health::Verdict;
 use hypernode_core::types::clock::SealIndex;
 use hypernode_rewards::plan::is_reader;
 
@@ -54,8 +54,7 @@ pub(super) fn describe(
         first_unpaid_round: announced.schedule.first_unpaid_round(),
         sealed_round: (node.newest_seal().index > SealIndex::GENESIS)
             .then(|| node.sealed_state().round),
-        is_behind: announced.lacks_records()
-            || verdict.reasons.iter().any(|reason| reason.health == Health::Syncing),
+        is_behind: service.may_lack_reports(verdict),
     };
 
     let wallet = if request.client.access.sees_secrets() {

@@ -1,5 +1,6 @@
 //! `/metrics`, in the text format of Prometheus (`docs/operate/monitoring.md`). It needs no token,
-//! so its labels are names and codes only.
+//! so its labels are names and codes only. A client with a token also gets the holder's pay
+//! (`metrics/income.rs`).
 
 use std::collections::BTreeSet;
 use std::fmt::{Display, Write};
@@ -26,7 +27,9 @@ use crate::api_types::{
 use crate::archive::state::ArchiveState;
 use crate::host::process;
 use crate::net::byte_count;
+use income::Earnings;
 
+mod income;
 mod screen;
 
 pub(crate) const MEDIA_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -74,7 +77,13 @@ pub(crate) fn render(request: &ApiRequest<'_>) -> ApiResult {
         facts.as_ref().and_then(|facts| super::maintainer::describe(request, &verdict, facts));
     metrics.write_maintainer(screen.as_ref());
     if let (Some(Facts { ref status, holder, .. }), Ok(node)) = (facts, engine.node()) {
-        metrics.write_holder(super::masternode::describe(request, holder).as_ref(), now.wall);
+        let masternode = super::masternode::describe(request, holder);
+        metrics.write_holder(masternode.as_ref(), now.wall);
+        let earnings = masternode
+            .as_ref()
+            .map(|document| Earnings::new(document, service.may_lack_reports(&verdict)));
+        metrics.write_earnings(earnings.as_ref(), request.client.access);
+
         metrics.write_chain(status);
         metrics.write_node(status);
         metrics.write_turns(engine.tally.sealed);

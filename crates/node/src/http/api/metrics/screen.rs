@@ -10,6 +10,9 @@ impl MetricsWriter {
     pub(super) fn write_maintainer(&mut self, screen: Option<&MaintainerDocument>) {
         let needs = screen.map(|screen| screen.needs.len());
         self.write_optional("maintainer_needs", "Things that wait for a maintainer.", needs);
+        let unknowns = screen.map(|screen| screen.unknown.len());
+        let help = "Things that this reader cannot tell, so that it may miss a need.";
+        self.write_optional("maintainer_unknowns", help, unknowns);
         self.write_money(screen);
 
         let readers = screen.into_iter().flat_map(|screen| &screen.readers);
@@ -58,6 +61,8 @@ impl MetricsWriter {
         self.write_optional("next_payout_timestamp_seconds", "When its period ends.", due_at);
         let amount = next_payout.and_then(|payout| payout.amount.as_ref());
         self.write_optional("next_payout_coins", "What the next payout pays.", amount);
+        let is_overdue = next_payout.and_then(|payout| payout.is_overdue).map(u8::from);
+        self.write_optional("next_payout_overdue", "Whether it is overdue.", is_overdue);
 
         let wallet = screen.map(|screen| &screen.wallet);
         let help = "What the paying wallet may spend. Only the node's owner gets this.";

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use hypernode_core::node::Node;
 use hypernode_core::report::facts::Facts;
-use hypernode_core::report::health::Reason;
+use hypernode_core::report::health::{Health, Reason, Verdict};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::network::Source;
 use hypernode_core::types::point::SealRef;
@@ -67,6 +67,12 @@ impl ApiState {
             self.update_payouts(engine);
         }
         Ref::map(self.payouts.borrow(), |payouts| &payouts.tracker)
+    }
+
+    /// Whether the node still fetches blocks or records, and so may lack the newest reports.
+    pub(crate) fn may_lack_reports(&self, verdict: &Verdict) -> bool {
+        let is_syncing = verdict.reasons.iter().any(|reason| reason.health == Health::Syncing);
+        is_syncing || self.payouts.borrow().tracker.lacks_records()
     }
 
     /// When the next payout is expected. `None` without a plan.
