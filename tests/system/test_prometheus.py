@@ -18,6 +18,7 @@ from lib.waiting import wait
 TOOLS = REPOSITORY / "target/prometheus/usr/bin"
 RULES = REPOSITORY / "examples/prometheus/rules.yml"
 CONFIG = REPOSITORY / "examples/prometheus/prometheus.yml"
+DASHBOARD = REPOSITORY / "examples/grafana/hypernode.json"
 PROMETHEUS = "127.0.0.1:9090"
 CERTIFICATE_END = "hypernode_monitor_certificate_end_timestamp_seconds"
 DAY = 86400
@@ -120,15 +121,26 @@ def metrics_in(expression):
     return set(re.findall(r"\b[a-zA-Z_]\w*\b(?! *\()", bare)) - {"and", "or", "unless", "bool"}
 
 
+def dashboard_rows():
+    """The panels of the holder's row, of the maintainer's, and of the row for all networks."""
+    rows = []
+    for panel in json.loads(DASHBOARD.read_text())["panels"]:
+        if panel["type"] == "row":
+            rows.append([])
+        else:
+            rows[-1].append(panel)
+    return rows
+
+
 def dashboard_queries():
-    """With the variables filled in, as Grafana would."""
-    dashboard = json.loads((REPOSITORY / "examples/grafana/hypernode.json").read_text())
-    source, node = dashboard["templating"]["list"]
+    """With the variables filled in, as Grafana would. `test_dashboards.py` checks the rows for a coin."""
+    holders, maintainers, general = dashboard_rows()
+    source, node = json.loads(DASHBOARD.read_text())["templating"]["list"]
     assert (source["name"], source["type"]) == ("datasource", "datasource")
-    for user in [node, *dashboard["panels"]]:
+    for user in [node, *holders, *maintainers, *general]:
         assert user["datasource"]["uid"] == "${datasource}", f"a fixed data source: {user}"
     found = [re.fullmatch(r"label_values\((.*), instance\)", node["query"])[1]]
-    found += [target["expr"] for panel in dashboard["panels"] for target in panel["targets"]]
+    found += [target["expr"] for panel in general for target in panel["targets"]]
     return [it.replace("$node", ".+").replace("$__rate_interval", "1m") for it in found]
 
 
@@ -152,7 +164,7 @@ def check_queries(families):
 
 
 def check_manual(text, families):
-    manual = (REPOSITORY / "docs/operate/monitoring.md").read_text()
+    manual = (REPOSITORY / "docs/operate/monitoring.md").read_text().partition("## Home Assistant")[0]
     cells = re.findall(r"^\| (`.*?) \|", manual, re.MULTILINE)
     listed = dict(re.findall(r"`(\w+)(?:\{(.*?)\})?`", " ".join(cells)))
     listed = {name if name[0].isupper() else f"hypernode_{name}": labels for name, labels in listed.items()}
@@ -200,11 +212,16 @@ def check_each_rule_can_fire(work):
     print("each rule fires on made-up series")
 
 
-def start_prometheus(network, hosts):
-    """With the shipped files. Only the targets and the intervals differ."""
-    work = network.directory
+def configure_targets(hosts):
+    """The shipped configuration with these targets."""
     config, count = re.subn(r"(?m)^( +- targets: ).*", rf"\1{json.dumps(hosts)}", CONFIG.read_text())
     assert count == 1
+    return config
+
+
+def start_prometheus(network, config):
+    """With the shipped rules, and intervals of a second."""
+    work = network.directory
     (work / "prometheus.yml").write_text(re.sub(r"(_interval: )\w+", r"\g<1>1s", config))
     shutil.copy(RULES, work)
     options = [f"--config.file={work}/prometheus.yml", f"--storage.tsdb.path={work}/tsdb", "--log.level=error"]
@@ -233,7 +250,7 @@ def test_shipped_rules_fire_only_when_a_node_is_killed(network):
     promtool("check", "config", CONFIG)
     hosts = [node.http for node in net]
     wait("all to be healthy", 60, lambda: all(get(host, "/health")[0] == 200 for host in hosts))
-    start_prometheus(network, hosts)
+    start_prometheus(network, configure_targets(hosts))
     steady = {"action": "add", "name": "prometheus", "target": f"http://{PROMETHEUS}/-/ready", "public": True}
     assert net[1].request("/v1/monitors", steady)["name"] == "prometheus"
     failing = {**steady, "name": "failing", "target": f"http://{PROMETHEUS}/nowhere", "every_seconds": 30}

@@ -34,9 +34,9 @@ IP_ADDRESS = re.compile(r"\d+\.\d+\.\d+\.\d+")
 class Holder:
     """Sits in the devnet's directory, where commands ask node-1."""
 
-    def __init__(self, network):
+    def __init__(self, network, slot_seconds=1):
         self.network, self.log = network, network.directory / "devnet.log"
-        words = [network.program, "devnet", "--coin", "--slot", "1s", "--slots", "3"]
+        words = [network.program, "devnet", "--coin", "--slot", f"{slot_seconds}s", "--slots", "3"]
         self.devnet = network.spawn_here("devnet", *words, cwd=network.directory)
 
     def finds(self, pattern):
