@@ -1,14 +1,13 @@
 """The console in the real window of Litecoin Core, on a screen that nobody sees.
 
 The window's program takes the place of `litecoind`, on the same folder, so the rest of a story goes on as before. Lines
-are pasted from the clipboard, and answers are copied from the console, as a holder would do it.
+are typed into the console, and answers are copied out of it.
 """
 
 import html
 import os
 import re
 import shutil
-import subprocess
 
 from .commands import run
 from .holder_wallets import Console, WalletRefusal, read_answer
@@ -74,9 +73,9 @@ class ConsoleWindow(Console):
         wait(f"the console to offer {wallet}", 120, is_chosen)
 
     def enter(self, line: str) -> object:
-        self.fill_clipboard(line)
         self.click(INPUT_LINE)
-        self.xdotool("key", "ctrl+v", "Return")
+        self.xdotool("type", "--delay", "1", line)
+        self.xdotool("key", "Return")
         new_answers = wait("the console's answer", 120, lambda: self.copy_answers()[self.answers_seen :], pause=0.2)
         self.answers_seen += 1
 
@@ -91,18 +90,6 @@ class ConsoleWindow(Console):
         self.click(MESSAGES)
         self.xdotool("key", "ctrl+a", "ctrl+c")
         return ANSWER.findall(run(*self.on_screen, "xclip", "-selection", "clipboard", "-out", "-target", "text/html"))
-
-    def fill_clipboard(self, text: str) -> None:
-        # With -quiet it stays in the foreground, and ends when the console copies something.
-        command = [*self.on_screen, "xclip", "-selection", "clipboard", "-quiet"]
-        owner = self.coin.network.spawn_here("xclip", *command, stdin=subprocess.PIPE)
-        owner.stdin.write(text)
-        owner.stdin.close()
-
-        def has_text() -> bool:
-            return run(*self.on_screen, "xclip", "-selection", "clipboard", "-out") == text
-
-        wait("the clipboard", 60, has_text, pause=0.1)
 
     def find_window(self, title: str) -> str:
         return wait(title, 120, lambda: self.xdotool("search", "--onlyvisible", "--name", title).strip(), pause=0.2)

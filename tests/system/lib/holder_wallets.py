@@ -1,6 +1,6 @@
 """A holder's desktop wallet, which takes the lines of the page unchanged. No file of ours is on her side.
 
-`console_window.py` pastes the same lines into the wallet's real window, and `electrum.py` has Electrum and its forks.
+`console_window.py` types the same lines into the wallet's real window, and `electrum.py` has Electrum and its forks.
 """
 
 import json
