@@ -26,6 +26,7 @@ pub(crate) struct NewestSeals {
     network: Rc<Network>,
     /// Has the state of `anchor`, and the older ones that blocks may still name.
     plans: Rc<Plans>,
+    /// The only state in memory that is sure to be whole.
     anchor: Rc<Anchor>,
     /// The checkpoint of `anchor`, or a quick seal after it.
     adopted: Checkpoint,
@@ -53,15 +54,21 @@ impl NewestSeals {
     /// Reads the states of adopted seals. The last one is that of the newest.
     pub(crate) fn load(mut self, db: &dyn DbView) -> Result<NewestSeals, &'static str> {
         for (key, value) in tables::entries(db, Table::States, Vec::new()) {
-            let state: SealedState = tables::parse(&value).ok_or("the state of a seal")?;
+            let mut state: SealedState = tables::parse(&value).ok_or("the state of a seal")?;
             let seal = db.get(Table::Seals, &key).ok_or("the seal of a state")?;
             let seal: StoredSeal = tables::parse(&seal).ok_or("the seal of a state")?;
             let checkpoint = *seal.checkpoint();
             if state.digest() != checkpoint.state {
                 return Err("the state of a seal");
             }
+
+            // States share an unchanged registry, as they did before they were stored.
+            if state.registry == self.anchor.state.registry {
+                state.registry = self.anchor.state.registry.clone();
+            }
             let anchor = Rc::new(Anchor::new(checkpoint, state));
             self = NewestSeals::new(anchor, self.network, self.plans);
+            self.plans.shrink_anchor_before(checkpoint.index);
         }
         Ok(self)
     }
@@ -161,6 +168,7 @@ impl NewestSeals {
         if let Some(anchor) = anchor {
             self.plans.add(anchor.clone());
             self.anchor = anchor;
+            self.plans.shrink_anchor_before(seal.index);
         }
     }
 

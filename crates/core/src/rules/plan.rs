@@ -289,6 +289,9 @@ fn dial_ranking(
 /// A round can have different anchors on different forks, when the last block before the round
 /// names a newer seal on one fork than on the other. So the caller says which seal is the anchor,
 /// and gets the plan drawn from it.
+///
+/// The states before the newest may lack their commitments, statements and figures
+/// ([`Plans::shrink_anchor_before`]). The database has them whole.
 #[derive(Debug)]
 pub struct Plans {
     network: Rc<Network>,
@@ -334,6 +337,15 @@ impl Plans {
     /// Adds a seal with its state.
     pub fn add(&self, anchor: Rc<Anchor>) {
         self.anchors.borrow_mut().insert(anchor.seal.index, anchor);
+    }
+
+    /// Frees what nobody reads any more in the state that the seal of this index has followed.
+    /// Among thousands of members that is three quarters of it.
+    pub(crate) fn shrink_anchor_before(&self, index: SealIndex) {
+        let mut anchors = self.anchors.borrow_mut();
+        if let Some((_, anchor)) = anchors.range_mut(..index).next_back() {
+            Rc::make_mut(anchor).state.drop_superseded_lists();
+        }
     }
 
     /// Forgets the anchors below an index.

@@ -353,6 +353,14 @@ impl SealedState {
         }
     }
 
+    /// Drops the three long lists that are read only in the newest state. What is left still gives
+    /// the plan of a round and decides which messages are valid, but no longer has its digest.
+    pub(crate) fn drop_superseded_lists(&mut self) {
+        self.commitments = Vec::new();
+        self.statements = Vec::new();
+        self.figures.members = Vec::new();
+    }
+
     fn is_well_formed(&self) -> bool {
         let lengths =
             [self.registry.len(), self.leaving.len(), self.voids.len(), self.voters.len()];

@@ -125,7 +125,8 @@ impl Chain {
     }
 
     /// The anchor of a round on the best chain. For a round after the last block this may still
-    /// change: the next block may name a later seal.
+    /// change: the next block may name a later seal. Its state may lack commitments, statements and
+    /// figures: read those in [`Chain::sealed`].
     pub fn anchor_of(&self, round: Round) -> Rc<Anchor> {
         let seal = self.state().anchor_of(round);
         // States are kept from the anchor of the last sealed round on. Nobody needs the plan of an

@@ -14,6 +14,7 @@ use crate::finality::certificates::AddSealResult;
 use crate::fixture::single_node::SingleNode;
 use crate::fixture::{self, Disk, key};
 use crate::rules::refusal::Refusal;
+use crate::rules::sealed::Anchor;
 use crate::types::block::Block;
 use crate::types::checkpoint::{Voter, voters_digest};
 use crate::types::clock::{Height, Round, SealIndex, Slot};
@@ -74,6 +75,33 @@ fn two_nodes_on(network: &Rc<Network>) -> (SingleNode, SingleNode) {
 fn thirty_seals_are_adopted_and_restarts_change_nothing() {
     adopts_thirty_seals(SingleNode::new(network()));
     adopts_thirty_seals(SingleNode::new(network_for_unsealed(fixture::coin_network, 9)));
+}
+
+#[test]
+fn older_state_drops_three_lists_in_memory_and_stays_whole_on_disk() {
+    let mut node = SingleNode::new(network());
+    node.round(1, &[0, 1, 2], &ALL);
+    node.seal();
+    let whole = Anchor::clone(node.chain.sealed());
+    assert!(!whole.state.commitments.is_empty() && !whole.state.statements.is_empty());
+    assert!(!whole.state.figures.members.is_empty());
+    node.round(2, &[0, 1, 2], &ALL);
+    node.seal();
+
+    let mut expected = whole.clone();
+    expected.state.drop_superseded_lists();
+    for _ in 0..2 {
+        let older = node.chain.seals().plans().anchor(&whole.seal).unwrap();
+        let newest = node.chain.sealed();
+        assert_eq!(*older, expected);
+        assert_eq!(newest.state.digest(), newest.checkpoint.state);
+        assert_eq!(older.state.registry.as_ptr(), newest.state.registry.as_ptr());
+        assert_eq!(
+            node.disk.get(Table::States, &index_key(SealIndex(1))),
+            Some(whole.state.to_bytes())
+        );
+        node.restart();
+    }
 }
 
 fn adopts_thirty_seals(mut single_node: SingleNode) {
