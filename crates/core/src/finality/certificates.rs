@@ -380,7 +380,7 @@ impl Certificates {
         if index == self.last.index {
             return Some(self.last);
         }
-        tables::seal(db, index).map(|stored| *stored.checkpoint())
+        tables::checkpoint(db, index)
     }
 
     /// The voters on the seal of an index, up to the next one.

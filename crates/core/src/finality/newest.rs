@@ -119,7 +119,7 @@ impl NewestSeals {
         if index >= self.certified.index {
             return None;
         }
-        Some(*tables::seal(db, index + 1)?.checkpoint())
+        tables::checkpoint(db, index + 1)
     }
 
     /// The last seal whose block has this height, among those that are certified and not adopted.

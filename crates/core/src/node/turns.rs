@@ -276,8 +276,8 @@ fn was_chain_full(replica: &Replica, db: &dyn DbView, at: Place) -> bool {
     let height = chain.first_height_from(Floor::of(db).height, at, db);
     let Some(before) = pruned::header_at(db, Height(height.0 - 1)) else { return false };
 
-    let sealed = tables::seal(db, before.header.header.seal.index);
-    let sealed_height = sealed.map_or(Floor::of(db).height, |stored| stored.checkpoint().height);
+    let sealed = tables::checkpoint(db, before.header.header.seal.index);
+    let sealed_height = sealed.map_or(Floor::of(db).height, |checkpoint| checkpoint.height);
     chain.seals().is_too_far_above(sealed_height, height)
 }
 

@@ -156,7 +156,7 @@ impl Chain {
         if named.index > adopted.index || named == adopted.seal() {
             return false;
         }
-        tables::seal(db, named.index).is_some_and(|held| held.checkpoint().seal() != named)
+        tables::checkpoint(db, named.index).is_some_and(|held| held.seal() != named)
     }
 
     /// One step of a rollback (`Finality::pending_rollback_to`): undoes the last block. False when
