@@ -3,7 +3,9 @@
 use hypernode_core::types::block::genesis;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::codec;
-use hypernode_core::types::message::{BODIES_BYTES_MAX, HEADERS_MAX, PeerMessage, SEALS_BYTES_MAX};
+use hypernode_core::types::message::{
+    BODIES_BYTES_MAX, HEADERS_MAX, PeerMessage, SEALS_BYTES_MAX, SEALS_MAX,
+};
 use hypernode_core::types::point::Point;
 use hypernode_core::types::watch::{LifeSign, WatchMessage};
 use serde::Serialize;
@@ -47,7 +49,7 @@ pub fn answer(
             PeerMessage::Bodies { request, bodies: take_fitting(bodies, BODIES_BYTES_MAX) }
         }
         PeerMessage::WantSeals { request, after } => {
-            let seals = chain.seals.iter().skip(position(after.0));
+            let seals = chain.seals.iter().skip(position(after.0)).take(SEALS_MAX);
             PeerMessage::Seals { request, seals: take_fitting(seals, SEALS_BYTES_MAX) }
         }
         PeerMessage::WantHeaders { request, .. }

@@ -1,6 +1,6 @@
 //! The one chain that all scripted members have, with its messages and seals.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
 use hypernode_core::rules::beacon::commitment_to;
@@ -24,6 +24,8 @@ use crate::coin::{Coin, NODE};
 
 /// Members send their heartbeats within this share of the first slot.
 const HEARTBEAT_SLOT_PERCENT: u64 = 8;
+/// The states of so many seals are kept at most. Those of a year would take gigabytes.
+const ANCHORS_MAX: usize = 8;
 
 pub struct Chain {
     pub blocks: Vec<Block>,
@@ -44,6 +46,8 @@ pub struct Chain {
     /// Those of the schedule that are in no block.
     pub waiting: BTreeSet<TxId>,
     next_schedule: Vec<(Timestamp, TxId)>,
+    /// The states that `plans` knows, the oldest first.
+    anchors: VecDeque<Rc<Anchor>>,
     plans: Plans,
     state: ChainState,
     builder: SealedStateBuilder,
@@ -70,6 +74,7 @@ impl Chain {
             next_schedule,
             forgers,
             anchor: sealed.clone(),
+            anchors: VecDeque::from([sealed.clone()]),
             plan: plans.of(&sealed, Round(0)),
             state: ChainState::genesis(&sealed),
             builder: SealedStateBuilder::new(sealed.clone()),
@@ -170,14 +175,27 @@ impl Chain {
         Anchor::new(state.checkpoint(self.sealed.seal.index + 1, height, hash), state)
     }
 
-    pub fn adopt(&mut self, next: Rc<Anchor>, certificate: Quorum) {
+    pub fn adopt(&mut self, coin: &Coin, next: Rc<Anchor>, certificate: Quorum) {
         let (old, new) = (&self.sealed.state, &next.state);
         let registry = (old.registry != new.registry).then(|| new.registry.to_vec());
         let voters = (old.voters != new.voters).then(|| new.voters.clone());
         self.seals.push(Seal { certificate, registry, voters });
-        self.plans.add(next.clone());
+        self.add_anchor(coin, next.clone());
         self.electorate = Electorate::new(&next.state.voters);
         self.sealed = next;
+    }
+
+    /// Only the core can make `Plans` forget a state, so we begin anew with the newer half.
+    fn add_anchor(&mut self, coin: &Coin, anchor: Rc<Anchor>) {
+        if self.anchors.len() == ANCHORS_MAX {
+            self.anchors.drain(..ANCHORS_MAX / 2);
+            self.plans = Plans::new(coin.network.clone(), anchor.clone());
+            for kept in &self.anchors {
+                self.plans.add(kept.clone());
+            }
+        }
+        self.plans.add(anchor.clone());
+        self.anchors.push_back(anchor);
     }
 
     pub fn block_at(&self, point: &Point) -> Option<&Block> {

@@ -13,7 +13,6 @@ use std::ops::Range;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::rc::Rc;
-use std::str::FromStr;
 
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::{Registered, registry_digest};
@@ -24,6 +23,9 @@ use hypernode_core::types::key::{SecretKey, Verifier};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::PowAddress;
 use hypernode_node::disk::sign_state_file::SignStateFile;
+use serde::Deserialize;
+
+use crate::options::Options;
 
 /// The number of the measured node. The other founders have the next ones.
 pub const NODE: usize = 0;
@@ -36,25 +38,14 @@ const LAUNCH_HEIGHT: u64 = 3;
 const ORIGIN_HEIGHT: u64 = 8;
 
 /// What the measured node is to the others.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Role {
     Board,
     /// A board from which boards with closed ports get their data.
     OpenPort,
     /// An open port that all boards visit.
     Reader,
-}
-
-/// The size of the network, and its times.
-pub struct Shape {
-    pub members: usize,
-    pub slots: u64,
-    pub slot_seconds: u64,
-    /// The voting on the first live round begins after this time.
-    pub lead_seconds: u64,
-    /// The node starts near the end of this round, which is 5 or later. By then all members vote, and
-    /// the node has been silent for so long that it is drawn as a juror neither in it nor in the next.
-    pub first_live_round: Round,
 }
 
 pub struct Coin {
@@ -73,19 +64,6 @@ pub struct Coin {
     numbers: BTreeMap<Address, usize>,
 }
 
-impl FromStr for Role {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Role, &'static str> {
-        match text {
-            "board" => Ok(Role::Board),
-            "open-port" => Ok(Role::OpenPort),
-            "reader" => Ok(Role::Reader),
-            _ => Err("there is no such role"),
-        }
-    }
-}
-
 impl Role {
     /// The numbers of the three readers.
     pub fn readers(self) -> Range<usize> {
@@ -94,13 +72,14 @@ impl Role {
 }
 
 impl Coin {
-    pub fn new(node: Endpoint, role: Role, shape: &Shape) -> Coin {
-        let key = |number: usize| SecretKey::from_seed(hash("key", &[&number.to_be_bytes()]).0);
-        let keys: Vec<SecretKey> = (0..shape.members).map(key).collect();
+    pub fn new(options: &Options) -> Coin {
+        let keys: Vec<SecretKey> =
+            (0..options.members).map(|number| secret_key(options.seed, number)).collect();
+        let node = Endpoint { ip: options.node_ip.into(), port: PORT };
         let endpoint_of = |number| if number == NODE { node } else { endpoint(number) };
 
-        let Shape { slots, slot_seconds, lead_seconds, .. } = *shape;
-        let slots_before_live_round = shape.first_live_round.0 * (slots + 1);
+        let Options { role, slots, slot_seconds, lead_seconds, .. } = *options;
+        let slots_before_live_round = options.first_live_round.0 * (slots + 1);
         let past_seconds = (slots_before_live_round + slots) * slot_seconds;
         let origin = crate::now().0 / 1000 + lead_seconds - past_seconds;
 
@@ -121,7 +100,7 @@ impl Coin {
             keys.iter().map(|key| network.address_of(&key.public())).zip(0..).collect();
         let mut changed_registry = Vec::new();
         for (address, number) in &numbers {
-            let is_newcomer = *number == shape.members - 1;
+            let is_newcomer = *number == options.members - 1;
             let since =
                 if is_newcomer { ORIGIN_HEIGHT + slots_before_live_round } else { LAUNCH_HEIGHT };
             changed_registry.push(entry(*address, endpoint_of(*number), since));
@@ -132,12 +111,12 @@ impl Coin {
             registry: launched.copied().collect(),
             changed_digest: registry_digest(&changed_registry),
             changed_registry,
-            verifier: Verifier::remembering(8 * shape.members),
+            verifier: Verifier::remembering(8 * options.members),
             network,
             role,
             keys,
             node,
-            first_live_round: shape.first_live_round,
+            first_live_round: options.first_live_round,
             file,
             numbers,
         }
@@ -193,6 +172,10 @@ impl Coin {
 pub fn endpoint(number: usize) -> Endpoint {
     let [high, low] = u16::try_from(number).expect("few members").to_be_bytes();
     Endpoint { ip: Ipv4Addr::new(32 + high, low, 0, 1).into(), port: PORT }
+}
+
+fn secret_key(seed: u64, number: usize) -> SecretKey {
+    SecretKey::from_seed(hash("key", &[&seed.to_be_bytes(), &number.to_be_bytes()]).0)
 }
 
 fn entry(address: Address, at: Endpoint, since: u64) -> Registered {

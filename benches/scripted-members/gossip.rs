@@ -12,12 +12,10 @@ pub const PEERS_OF_CLOSED_BOARD: u64 = 4;
 /// With nine of ten ports closed, an open one has this many such boards as further peers. Together
 /// they take as much from it as nine whole boards would.
 pub const CLOSED_PEERS: u64 = 9 * PEERS_OF_CLOSED_BOARD;
-/// A board visits each reader every quarter of an hour.
-const VISITS_PER_HOUR: u64 = 4;
-/// A board renews its request to its watchers after three quarters of an hour.
-pub const VISITS_PER_RENEWAL: u64 = 3;
-/// In one visit of a round, a board takes a changed registry from one of the three readers.
-pub const VISITS_PER_REGISTRY: u64 = 3 * VISITS_PER_HOUR;
+/// A board renews its request to its watchers with the first visit after this time.
+const RENEWAL_MS: u64 = 45 * 60_000;
+const HOUR_MS: u64 = 3_600_000;
+const READERS: u64 = 3;
 pub const IDS_PER_WANT_MAX: usize = 32;
 /// The one of two peers whose turn it is pings so long before the other would.
 pub const PING_LEAD_MS: u64 = 1_000;
@@ -26,6 +24,28 @@ const VOTE_FANOUT: u64 = 3;
 
 /// How often a peer asks one of its peers for votes during a step.
 const REQUESTS_PER_STEP: u64 = 16;
+
+/// How often boards visit a reader, on a network with rounds of an hour.
+pub struct VisitPace {
+    /// The time between two visits of one board.
+    pub pause_ms: u64,
+}
+
+impl VisitPace {
+    /// The time between two visits of any boards.
+    pub fn interval_ms(&self, members: usize) -> u64 {
+        self.pause_ms / members as u64
+    }
+
+    pub fn visits_per_renewal(&self) -> u64 {
+        RENEWAL_MS.div_ceil(self.pause_ms)
+    }
+
+    /// In one visit of a round, a board takes a changed registry from one of the readers.
+    pub fn visits_per_registry(&self) -> u64 {
+        (READERS * HOUR_MS).div_ceil(self.pause_ms)
+    }
+}
 
 /// The frames in which one peer passes new votes of others on to the node. It forwards only those
 /// of its own peers.
@@ -46,10 +66,6 @@ pub fn misses_vote(rng: &mut Rng) -> bool {
 /// Whether a peer turns to the node when it asks one of its `peers` for votes, a message or a seal.
 pub fn asks_node(peers: u64, rng: &mut Rng) -> bool {
     rng.one_in(peers)
-}
-
-pub fn visit_interval_ms(members: usize) -> u64 {
-    3_600_000 / (VISITS_PER_HOUR * members as u64)
 }
 
 /// The time between a peer's requests for votes.

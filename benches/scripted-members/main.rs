@@ -4,9 +4,9 @@
 //! program holds the keys of all other members, signs each of their messages once, and sends the
 //! measured node what its honest peers would. Read `gossip.rs` first: it has all that is assumed.
 //!
-//! `scripted-members DIRECTORY NODE-ENDPOINT ROLE MEMBERS SLOTS SLOT-SECONDS LEAD-SECONDS ROUNDS` writes
-//! the network file, the node's key and its sign state into the directory, and a reader's PoW ledger.
-//! It then obeys lines on its standard input until that ends, and answers each with a line of JSON:
+//! Its one argument is the JSON of `options.rs`. It writes the network file, the node's key and its
+//! sign state into the node's directory, and a reader's PoW ledger. It then obeys lines on its
+//! standard input until that ends, and answers each with a line of JSON:
 //!
 //! - `report` changes nothing.
 //! - `stall` keeps commits back until `resume`.
@@ -23,51 +23,47 @@ mod gossip;
 mod ledger;
 mod link;
 mod miner;
+mod options;
 mod peers;
 mod script;
 mod voting;
 
 use std::error::Error;
 use std::io;
-use std::path::Path;
 use std::time::SystemTime;
 
-use hypernode_core::types::clock::{Round, Timestamp};
+use hypernode_core::types::clock::Timestamp;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use coin::{Coin, Role, Shape};
+use coin::{Coin, Role};
 use miner::Miner;
+use options::Options;
 use script::Script;
 
 /// The longest time between two turns of the script.
 const TICK: Timespec = Timespec { tv_sec: 0, tv_nsec: 5_000_000 };
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let [directory, node, role, members, slots, slot, lead, rounds] = &arguments[..] else {
+    // `cargo bench` runs every benchmark, with arguments of its own.
+    let Some(json) = std::env::args().nth(1).filter(|argument| argument.starts_with('{')) else {
         println!("run benches/full-registry");
         return Ok(());
     };
+    let options: Options = serde_json::from_str(&json)?;
 
-    let shape = Shape {
-        members: members.parse()?,
-        slots: slots.parse()?,
-        slot_seconds: slot.parse()?,
-        lead_seconds: lead.parse()?,
-        first_live_round: Round(rounds.parse()?),
-    };
-    let coin = Coin::new(node.parse()?, role.parse()?, &shape);
-    let directory = Path::new(directory);
-    coin.write_node_files(directory)?;
-    let mut miner = match coin.role {
-        Role::Reader => Some(Miner::new(&coin, &directory.join("ledger.db"))?),
-        Role::Board | Role::OpenPort => None,
-    };
+    let coin = Coin::new(&options);
+    let mut miners = Vec::new();
+    for directory in &options.directories {
+        coin.write_node_files(directory)?;
+        if coin.role == Role::Reader {
+            miners.push(Miner::new(&coin, &directory.join("ledger.db"))?);
+        }
+    }
 
-    let mut script = Script::new(coin)?;
+    let mut script = Script::new(coin, &options)?;
     let stdin = io::stdin();
     loop {
-        if let Some(miner) = &mut miner {
+        for miner in &mut miners {
             miner.advance(&script.coin, now())?;
         }
         script.advance()?;

@@ -23,7 +23,9 @@ use serde_json::{Value, json};
 use crate::chain::Chain;
 use crate::coin::{Coin, NODE, PORT, Role, endpoint};
 use crate::directory::Directory;
+use crate::gossip::VisitPace;
 use crate::link::{Link, Traffic};
+use crate::options::Options;
 use crate::peers::{Kind, Peer};
 use crate::voting::Voting;
 use crate::{gossip, ledger, now};
@@ -39,6 +41,7 @@ pub struct Script {
     /// Whether commits are kept back.
     pub is_stalled: bool,
     pub coin: Coin,
+    is_history_only: bool,
     chain: Chain,
     directory: Directory,
     next: Scene,
@@ -54,6 +57,7 @@ pub struct Script {
     visitors: Vec<Visitor>,
     /// The boards that have yet to hand over their contacts.
     unvisited: Range<usize>,
+    visit_pace: VisitPace,
     visit_due: Timestamp,
     visit_traffic: Traffic,
     seen: Seen,
@@ -83,13 +87,14 @@ struct Seen {
 }
 
 impl Script {
-    pub fn new(coin: Coin) -> io::Result<Script> {
+    pub fn new(coin: Coin, options: &Options) -> io::Result<Script> {
         let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, PORT))?;
         listener.set_nonblocking(true)?;
         let mut chain = Chain::new(&coin);
         chain.sign_messages(&coin, Round(0));
         Ok(Script {
             is_stalled: false,
+            is_history_only: options.is_history_only,
             directory: Directory::new(&coin),
             unvisited: coin.scripted(),
             coin,
@@ -103,10 +108,11 @@ impl Script {
             dial_due: Timestamp(0),
             traffic: Traffic::default(),
             visitors: Vec::new(),
+            visit_pace: VisitPace { pause_ms: options.visit_pause_ms },
             visit_due: Timestamp(0),
             visit_traffic: Traffic::default(),
             seen: Seen::default(),
-            rng: Rng::from_text("peers"),
+            rng: Rng::from_text(&format!("peers {}", options.seed)),
         })
     }
 
@@ -168,6 +174,11 @@ impl Script {
             {
                 self.begin_round(round);
                 Scene::Forge(round, Slot(0))
+            }
+            Scene::Forge(round, _)
+                if self.is_history_only && round == self.coin.first_live_round =>
+            {
+                return false;
             }
             Scene::Forge(round, slot) if !clock.is_forging(slot) => {
                 // Signing takes a second, so the last block must have left before.
@@ -256,7 +267,7 @@ impl Script {
             self.chain.sign_messages(coin, round.next());
         }
         if is_past {
-            self.chain.adopt(voting.candidate.clone(), voting.quorum(&voting.commits));
+            self.chain.adopt(coin, voting.candidate.clone(), voting.quorum(&voting.commits));
         } else {
             self.instance = Some(Instance::new(voting, &coin.network.clock, round));
         }
@@ -267,7 +278,7 @@ impl Script {
         let (peers, rng) = (&mut self.peers, &mut self.rng);
         let decided = self.instance.take_if(|it| it.advance(peers, self.is_stalled, now(), rng));
         let Some(Instance { voting, .. }) = decided else { return false };
-        self.chain.adopt(voting.candidate.clone(), voting.quorum(&voting.commits));
+        self.chain.adopt(&self.coin, voting.candidate.clone(), voting.quorum(&voting.commits));
         let tip = PeerMessage::Tip(self.chain.tip(&self.coin, now()));
         self.peers.iter_mut().filter(|peer| peer.is_ready).for_each(|peer| peer.link.send(&tip));
         self.decided = Some(voting);

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::rules::sealed::Anchor;
 use hypernode_core::types::clock::SealIndex;
+use hypernode_core::types::hash::hash;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::compact::{
     CompactMessage, EqualVotes, PackedVotes, Positions, VotersTag,
@@ -33,10 +34,11 @@ pub struct Votes {
     positions: Vec<u16>,
     /// How many of them are cast so far.
     cast: usize,
+    quorum_size: usize,
 }
 
 impl Voting {
-    /// Signs all votes ahead of their time. A seal of the past needs only commits.
+    /// Signs all votes ahead of their time. A seal of the past needs only a quorum of commits.
     pub fn sign(coin: &Coin, sealed: &Anchor, candidate: Anchor, is_past: bool) -> Voting {
         let (network, checkpoint) = (&coin.network, candidate.checkpoint);
         let (voters, value) = (Electorate::new(&sealed.state.voters), Some(checkpoint.id()));
@@ -45,14 +47,26 @@ impl Voting {
             let (key, at) = (&coin.keys[number], (checkpoint.index, 0, step));
             (number != NODE).then(|| Vote::sign(at, value, key, network, &coin.verifier))
         };
+        let scripted =
+            voters.voters().iter().filter(|voter| voter.public_key != coin.keys[NODE].public());
+        // The measured node is one more voter.
+        let all_voters = scripted.count() + 1;
+        let quorum_size = 2 * all_voters / 3 + 1;
+        let needed = if is_past { quorum_size } else { all_voters };
         let sign_all = |step: Step| {
-            let positions = (0..).zip(voters.voters()).map(|(position, _)| position);
-            let mut all: Vec<(Vote, u16)> =
-                positions.filter_map(|it| Some((sign(step, it)?, it))).collect();
+            let mut positions: Vec<u16> = (0..).take(voters.voters().len()).collect();
+            // Each seal has other signers, as on a real network.
+            positions.sort_by_cached_key(|position| {
+                hash("signer", &[&checkpoint.block.0.0, &position.to_be_bytes()])
+            });
+            let signed = positions
+                .into_iter()
+                .filter_map(|position| Some((sign(step, position)?, position)));
+            let mut all: Vec<(Vote, u16)> = signed.take(needed).collect();
             // Signatures are random, so this shuffles the voters.
             all.sort_unstable_by_key(|(vote, _)| vote.signature);
             let (votes, positions) = all.into_iter().unzip();
-            Votes { votes, positions, cast: 0 }
+            Votes { votes, positions, cast: 0, quorum_size }
         };
         let proposer = voters.proposer(network, &sealed.state.beacon, checkpoint.index, 0);
         let proposal = proposer.and_then(|it| sign(Step::Propose, it));
@@ -74,7 +88,7 @@ impl Voting {
     pub fn quorum(&self, votes: &Votes) -> Quorum {
         let signatures = votes.votes.iter().map(|vote| vote.signature);
         let all = votes.positions.iter().copied().zip(signatures);
-        let mut enough: Vec<_> = all.take(votes.quorum_size()).collect();
+        let mut enough: Vec<_> = all.take(votes.quorum_size).collect();
         enough.sort_unstable();
         Quorum::new(self.candidate.checkpoint, 0, &enough)
     }
@@ -87,7 +101,7 @@ impl Voting {
 
     /// The request of a peer that is one answer short of a quorum of commits.
     pub fn last_request(&self) -> PeerMessage {
-        let held = self.commits.quorum_size().saturating_sub(VOTES_MAX);
+        let held = self.commits.quorum_size.saturating_sub(VOTES_MAX);
         let commits = bitmap(self.commits.positions[..held].iter().copied());
         let prepares = bitmap(self.prepares.positions.iter().copied());
         PeerMessage::WantVotes { index: self.index(), view: 0, prepares, commits }
@@ -136,12 +150,7 @@ impl Votes {
     }
 
     pub fn is_quorum_cast(&self) -> bool {
-        self.cast >= self.quorum_size()
-    }
-
-    /// The measured node is one more voter.
-    fn quorum_size(&self) -> usize {
-        2 * (self.votes.len() + 1) / 3 + 1
+        self.cast >= self.quorum_size
     }
 
     pub fn cast_by(&self, voter: &PublicKey) -> Option<Vote> {

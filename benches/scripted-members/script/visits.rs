@@ -15,8 +15,8 @@ use hypernode_core::types::watch::{WatchMessage, WatcherAssignment};
 use super::Script;
 use crate::coin::{Role, endpoint};
 use crate::link::Link;
+use crate::now;
 use crate::peers::{Kind, Peer};
-use crate::{gossip, now};
 
 /// A board that is connected only for its questions.
 pub struct Visitor {
@@ -40,14 +40,14 @@ impl Script {
             return;
         }
         let since = if self.visit_due == Timestamp(0) { now() } else { self.visit_due };
-        self.visit_due = since.plus(gossip::visit_interval_ms(self.coin.keys.len()));
+        self.visit_due = since.plus(self.visit_pace.interval_ms(self.coin.keys.len()));
 
         let member = self.draw_stranger();
         self.dial_reader(member);
         let count = self.seen.visits_begun;
         let visitor = self.visitors.last_mut().expect("it was just added");
-        visitor.fetches_registry = count.is_multiple_of(gossip::VISITS_PER_REGISTRY);
-        visitor.has_request = count.is_multiple_of(gossip::VISITS_PER_RENEWAL);
+        visitor.fetches_registry = count.is_multiple_of(self.visit_pace.visits_per_registry());
+        visitor.has_request = count.is_multiple_of(self.visit_pace.visits_per_renewal());
     }
 
     /// Lets the boards hand over their contacts, as soon as the reader knows that they are members.

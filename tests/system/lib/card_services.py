@@ -48,7 +48,7 @@ def read_usage(pid: int) -> ProcessUsage:
 class Light:
     """The card's script, with a directory for the light, and stand-ins for `systemctl` and `modprobe`."""
 
-    def __init__(self, node: Any) -> None:
+    def __init__(self, node: Any, script: str | None = None) -> None:
         root = node.directory / "card"
         self.led = root / "sys/class/leds/ACT"
         for directory in self.led, root / "bin":
@@ -57,7 +57,7 @@ class Light:
         for name in "systemctl", "modprobe":
             (root / "bin" / name).symlink_to("/bin/false")
 
-        script = (REPOSITORY / LIGHT).read_text()
+        script = script or (REPOSITORY / LIGHT).read_text()
         for path in "/boot/firmware", "/sys/class/leds", "/var/lib/":
             script = script.replace(path, f"{root}{path}")
         status = f"{node.program} status --config {node.config} --"
