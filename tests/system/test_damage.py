@@ -246,6 +246,38 @@ def test_damage_that_a_running_node_finds_leads_to_the_repair(network):
     card.wait_for_health()
 
 
+def test_node_that_was_killed_works_while_its_database_is_checked(network):
+    card = lone_board(network)
+    text = "an old record that the card forgets"
+    # Long values keep the rows that a start reads apart from the old one.
+    for record in (text, "b" * 5_000, "c" * 5_000):
+        run(*card.command("write", "--wait", record))
+    card.shorten_listening()
+    card.stop()
+    card.start()
+
+    def count_in_log(words: str) -> int:
+        return (network.directory / "card.log").read_text().count(words)
+
+    def kill_when_started() -> None:
+        mark = card.directory / "api.sock.mark"
+        wait("the start", 30, lambda: json.loads(mark.read_text())["early_deaths"] == 0, pause=0.2)
+        kill(card.process)
+
+    kill_when_started()
+    card.start()
+    run(*card.command("write", "--wait", "it goes on"))
+    kill_when_started()
+    assert count_in_log("checked, and intact") == 1
+
+    database = card.directory / DATABASE
+    database.write_bytes(database.read_bytes().replace(text.encode(), text.upper().encode()))
+    card.start()
+    assert card.ways() == ["fetch_chain", "retry", "new_network"]
+    assert "bodies, height" in card.trouble()["details"]
+    assert count_in_log("checked while the node runs") == 2
+
+
 def test_deleted_key_comes_back_only_when_the_owner_asks(network):
     card = lone_board(network)
     (card.directory / "key.pem").unlink()

@@ -25,7 +25,7 @@ use smol::{LocalExecutor, Timer};
 use super::apps::Apps;
 use super::disk::carried_evidence::CarriedEvidence;
 use super::disk::ledger::LedgerPoller;
-use super::disk::lmdb::Store;
+use super::disk::lmdb::{CheckState, Store};
 use super::disk::recovery_state::RecoveryState;
 use super::disk::sign_state_file::SignStateFile;
 use super::disk::{key_file, mount};
@@ -129,7 +129,7 @@ impl StopCause {
         match self {
             StopCause::Asked(who) => who,
             StopCause::Restart => "the owner has asked for a restart",
-            StopCause::Repair => "the database is damaged, so the next start checks it",
+            StopCause::Repair => "the next start has to check the database first",
         }
     }
 }
@@ -274,8 +274,10 @@ fn open_files(
     mount::check(&settings.sign_dir, &settings.data_dir).map_err(RunError::Unmounted)?;
 
     service_manager.starting("opening the database");
-    let mut store = Store::open(&settings.data_dir, network.id(), launch.bounds.map_bytes)
-        .map_err(RunError::Store)?;
+    let check = launch.rescue.as_ref().map(|rescue| rescue.database_check.get());
+    let open = if check == Some(CheckState::Running) { Store::open_unchecked } else { Store::open };
+    let mut store =
+        open(&settings.data_dir, network.id(), launch.bounds.map_bytes).map_err(RunError::Store)?;
     let guard = SignStateFile::open(&settings.sign_dir, network.id(), key.public())
         .map_err(RunError::SignStateFile)?;
 
@@ -447,7 +449,8 @@ impl Driver {
             if self.api.service.change.is_restart_due.get() {
                 return Ok(StopCause::Restart);
             }
-            let needs_repair = self.safeguards.turn(self.clock.now().mono, &self.engine.borrow());
+            let now = self.clock.now().mono;
+            let needs_repair = self.safeguards.turn(now, &mut self.engine.borrow_mut());
             if needs_repair {
                 return Ok(StopCause::Repair);
             }

@@ -41,7 +41,7 @@ use hypernode_core::types::network::{Network, Source};
 use hypernode_core::types::sign::SignRecord;
 
 use super::disk::last_record_file::LastRecordFile;
-use super::disk::lmdb::{Store, StoreError};
+use super::disk::lmdb::{CheckState, Store, StoreError};
 use super::disk::sign_state_file::{SignStateError, SignStateFile};
 use super::disk::sign_state_mirror;
 use super::host::crash;
@@ -600,6 +600,11 @@ impl Engine {
         let value = read(&db);
         db.finish().inspect_err(|error| self.note_damage(error))?;
         Ok(value)
+    }
+
+    /// Advances the check of a database that was opened unchecked.
+    pub(crate) fn poll_database_check(&mut self) -> CheckState {
+        self.parts.store.poll_check()
     }
 
     /// Whether this process has met damage in the database.

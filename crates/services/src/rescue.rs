@@ -120,13 +120,20 @@ pub fn supervise(
     let mut run_node = Some(run_node);
     loop {
         match board.next_step() {
-            Next::Start => {
+            next @ (Next::Start | Next::StartAndCheck) => {
                 let run_node = run_node.take().expect("a process starts its node once");
                 save_good_files(config);
-                match run_node(Review::of(config)?.layers, Some(board.begin_run())) {
+                let layers = Review::of(config)?.layers;
+                let rescue = board.begin_run(next == Next::StartAndCheck);
+                match run_node(layers, Some(rescue)) {
                     Ok(after) => {
-                        board.mark.delete();
+                        board.end_run();
                         return Ok(after);
+                    }
+                    // This counts as an early death, so the next process checks first, and decides.
+                    Err(failure) if board.is_unchecked() && failure.has_code("database") => {
+                        print_stderr(failure.message());
+                        return Ok(AfterStop::Restart);
                     }
                     Err(failure) => board.note_failed_start(failure),
                 }

@@ -8,7 +8,7 @@
 //! - LMDB runs with its default flags, the only ones that lose nothing in a power cut.
 //! - Only one process writes.
 //! - No transaction is alive while the environment is reopened, because writing borrows the store
-//!   mutably and every view borrows it.
+//!   mutably and every view borrows it. Those that the store keeps end with the environment.
 //!
 //! [`Store::append`] is the cheap way to write. It puts a batch into the journal
 //! (`lmdb/journal.rs`), and keeps its changes in memory, where reads find them. Every commit of
@@ -16,7 +16,8 @@
 //! in order, whether they are appended or persisted.
 //!
 //! Reads go through a memory map: a disk that fails under a read ends the process (SIGBUS), and
-//! whoever supervises it starts it again. Nothing here decides what to store: the core does.
+//! whoever supervises it starts it again. That start uses [`Store::open_unchecked`], since the crash
+//! may have come from damage. Nothing here decides what to store: the core does.
 //!
 //! LMDB has some limits that matter here:
 //!
@@ -58,7 +59,10 @@ use hypernode_core::contract::tables::Batch;
 use hypernode_core::types::hash::Hash;
 use rustix::io::{FdFlags, fcntl_setfd};
 
-use self::changes::Changes;
+use self::access_check::AccessCheck;
+use self::background_check::BackgroundCheck;
+pub use self::background_check::CheckState;
+use self::changes::{Change, Changes};
 pub use self::error::StoreError;
 pub use self::inspect::{Depth, Inspection, inspect};
 use self::journal::damage::JournalDamage;
@@ -76,6 +80,8 @@ use super::directory::{self, Lock};
 use crate::host::crash;
 use crate::settings::memory::MAP_MAX_BYTES;
 
+mod access_check;
+mod background_check;
 mod changes;
 mod error;
 pub mod inspect;
@@ -123,6 +129,10 @@ const SIGN_STATE_MIRROR_KEY: &str = "signed";
 /// The name of the metadata record with the salt of the journal that is in use. After a clean close
 /// there is none.
 const JOURNAL_SALT_KEY: &str = "journal";
+const METADATA_KEYS: [&str; 5] =
+    [FORMAT_KEY, NETWORK_ID_KEY, CLEAN_SHUTDOWN_KEY, SIGN_STATE_MIRROR_KEY, JOURNAL_SALT_KEY];
+/// Sorts after all tree keys.
+const END_OF_TREE: &[u8] = &[u8::MAX];
 
 type Tree = Database<'static, Bytes, Bytes>;
 
@@ -149,6 +159,8 @@ pub struct Store {
     is_journal_unavailable: bool,
     /// Whether the disk or the map is nearly full, so that all batches go to LMDB directly.
     is_short_of_space: bool,
+    /// Set from [`Store::open_unchecked`] until the whole database is found intact.
+    access_check: Option<AccessCheck>,
     /// The LMDB environment. It is `None` after reopening has failed.
     open: Option<OpenStore>,
     _lock: Lock,
@@ -157,6 +169,7 @@ pub struct Store {
 struct OpenStore {
     /// Stays empty in a process that only reads, since that learns of no commit.
     kept_txn: KeptTxn,
+    background_check: Option<BackgroundCheck>,
     env: Env<WithoutTls>,
     tree: Tree,
     page_bytes: u64,
@@ -167,6 +180,25 @@ impl Store {
     /// Opens or makes the database in `<dir>/chain`. `map_bytes` is the size of the map to begin
     /// with, rounded up to whole 64 KiB; it grows when it has to.
     pub fn open(dir: &Path, network_id: Hash, map_bytes: u64) -> Result<Store, StoreError> {
+        Store::open_with(dir, network_id, map_bytes, false)
+    }
+
+    /// Opens a database that may be damaged. Each part is checked before it is used, until
+    /// [`Store::poll_check`] has found the whole intact.
+    pub(crate) fn open_unchecked(
+        dir: &Path,
+        network_id: Hash,
+        map_bytes: u64,
+    ) -> Result<Store, StoreError> {
+        Store::open_with(dir, network_id, map_bytes, true)
+    }
+
+    fn open_with(
+        dir: &Path,
+        network_id: Hash,
+        map_bytes: u64,
+        needs_check: bool,
+    ) -> Result<Store, StoreError> {
         let dir = dir.join("chain");
         directory::make(&dir).map_err(|error| StoreError::io(&dir, "make", error))?;
         let lock =
@@ -174,6 +206,7 @@ impl Store {
         make::create_if_missing(&dir, MAP_SPARE_BYTES)?;
         // The remains of an import only waste space, so a failure is ignored.
         let _ = replacement::delete_unfinished(&dir);
+        let access_check = if needs_check { Some(AccessCheck::open(&dir)?) } else { None };
 
         let mut store = Store {
             dir,
@@ -189,6 +222,7 @@ impl Store {
             journal_damage: None,
             is_journal_unavailable: false,
             is_short_of_space: false,
+            access_check,
             open: None,
             _lock: lock,
         };
@@ -239,12 +273,13 @@ impl Store {
         self.journal_damage
     }
 
-    /// Whether another process reads the database. Also frees the pages of readers that died.
+    /// Whether another process or the background check reads the database. Also frees the pages of
+    /// readers that died.
     pub(crate) fn has_other_reader(&self) -> bool {
         let Ok(open) = self.require_open() else { return false };
         // If it fails, the file grows until the next call.
         let _ = open.env.clear_stale_readers();
-        make::run_if_no_readers(&open.file, || ()).is_none()
+        open.background_check.is_some() || make::run_if_no_readers(&open.file, || ()).is_none()
     }
 
     /// Lowers the map's size limit, so that a test can fill it.
@@ -304,8 +339,13 @@ impl Store {
     pub fn reader(&self) -> StoreView<'_> {
         let view = self.require_open().and_then(|open| {
             let txn = open.begin_read(&self.dir)?;
-            let journaled = Cow::Borrowed(&self.journaled);
-            Ok(TreeView { tree: open.tree, txn, journaled, keep_in: Some(&open.kept_txn) })
+            Ok(TreeView {
+                tree: open.tree,
+                txn,
+                journaled: Cow::Borrowed(&self.journaled),
+                keep_in: Some(&open.kept_txn),
+                access_check: self.access_check.as_ref(),
+            })
         });
         StoreView::new(&self.dir, view)
     }
@@ -360,10 +400,11 @@ impl Store {
     /// Writes the journal's changes and then `changes` in one transaction, and empties the journal.
     fn commit_with_journal(&mut self, changes: &Changes) -> Result<(), StoreError> {
         loop {
+            self.check_before_write(self.journaled.iter().chain(changes.iter()))?;
             let salt = self.journal.as_ref().map(Journal::salt);
-            let Err(error) = self.require_open()?.write(&self.journaled, changes, salt) else {
-                break;
-            };
+            let written = self.require_open()?.write(&self.journaled, changes, salt);
+            self.forget_checked_tree();
+            let Err(error) = written else { break };
             if !matches!(error, heed::Error::Mdb(MdbError::MapFull)) {
                 return Err(StoreError::from_lmdb(&self.dir, "write", error));
             }
@@ -376,6 +417,28 @@ impl Store {
             journal.restart(transaction);
         }
         Ok(())
+    }
+
+    /// In an unchecked database, checks all that a write of these changes touches. Any write may also
+    /// use the metadata and the last row.
+    fn check_before_write<'a>(
+        &self,
+        changes: impl IntoIterator<Item = Change<'a>>,
+    ) -> Result<(), StoreError> {
+        let Some(access_check) = &self.access_check else { return Ok(()) };
+        for name in METADATA_KEYS {
+            access_check.check(&layout::metadata_key(name))?;
+        }
+        for (tree_key, _) in changes {
+            access_check.check(tree_key)?;
+        }
+        access_check.check(END_OF_TREE)
+    }
+
+    fn forget_checked_tree(&self) {
+        if let Some(access_check) = &self.access_check {
+            access_check.forget_tree();
+        }
     }
 
     /// Commits `changes` together with the salt of a new journal, which later batches then use.
@@ -420,8 +483,12 @@ impl Store {
         let length = fs::metadata(self.dir.join(DATA_FILE)).map_or(0, |file| file.len());
         let bytes = self.map_bytes.max(length.saturating_add(MAP_SPARE_BYTES));
         self.map_bytes = bytes.next_multiple_of(MAP_ALIGNMENT_BYTES);
+
+        self.check_before_write([])?;
         let open = OpenStore::open(&self.dir, self.map_bytes)?;
-        let was_clean = open.init_or_check_metadata(&self.dir, self.network_id)?;
+        let checked = open.init_or_check_metadata(&self.dir, self.network_id);
+        self.forget_checked_tree();
+        let was_clean = checked?;
         self.open = Some(open);
         Ok(was_clean)
     }
@@ -471,7 +538,14 @@ impl OpenStore {
         let file = file.map_err(|error| failed(error.into()))?;
         close_on_exec(&file);
 
-        let open = OpenStore { kept_txn: KeptTxn::default(), env, tree, page_bytes, file };
+        let open = OpenStore {
+            kept_txn: KeptTxn::default(),
+            background_check: None,
+            env,
+            tree,
+            page_bytes,
+            file,
+        };
         open.pad_truncated_file().map_err(|error| StoreError::io(dir, "open", error))?;
         Ok(open)
     }

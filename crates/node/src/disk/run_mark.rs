@@ -24,9 +24,9 @@ const EARLY_PANIC_MS: u64 = 60_000;
 #[serde(default)]
 pub struct RunMark {
     boot: Option<Vec<u8>>,
-    /// Whether the database has to be checked before LMDB opens it. Set while a node runs.
+    /// Whether the next start has to check the database. Set while a node runs.
     pub needs_check: bool,
-    /// How many starts in a row have died, or may still die, at their beginning.
+    /// How many starts in a row have died, or may still die, at their beginning or during their check.
     pub early_deaths: u32,
     /// How many repairs the board has begun by itself since the node last started, or served its page.
     pub repairs: u32,
@@ -39,6 +39,12 @@ pub struct RunMark {
 }
 
 impl RunMark {
+    /// Forgets the deaths and the repairs, once the node has run or its owner is asked.
+    pub fn reset_counts(&mut self) {
+        self.early_deaths = 0;
+        self.repairs = 0;
+    }
+
     /// A mark counts as one of this boot unless both ids are known, and differ.
     fn is_of_this_boot(&self) -> bool {
         match (&self.boot, boot_id()) {

@@ -1,24 +1,31 @@
 //! Keeps up to date what a later start needs after damage: the copy of the key, the recovery state,
 //! and the mark that tells a crash. It also ends a node whose database can be repaired without its
-//! owner.
+//! owner, or has failed the check after a crash.
 
+use std::cell::Cell;
 use std::path::PathBuf;
+use std::rc::Rc;
 
 use hypernode_core::coin::restarts::stored_restarts;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{DAY_MS, Monotonic, SealIndex};
 
 use crate::disk::key_copy::KeyFiles;
+use crate::disk::lmdb::CheckState;
 use crate::disk::recovery_state::RecoveryState;
 use crate::disk::repair_note::Repair;
 use crate::disk::repair_request::RepairRequest;
-use crate::disk::run_mark::RunMarkFile;
+use crate::disk::run_mark::{RunMark, RunMarkFile};
 use crate::engine::Engine;
 use crate::host::idle_pace::IdlePace;
+use crate::host::ticker::period_end;
 use crate::settings::Settings;
 
-/// A process that is killed after this time does not count as having died at its start.
+/// A process that is killed after this time does not count as having died at its start, unless its
+/// database is still being checked. That check may not have reached the page that has crashed it.
 const STARTED_AT: Monotonic = Monotonic(1_000);
+/// The time between two looks for the result of that check, if no input comes.
+const CHECK_POLL_MS: u64 = 1_000;
 /// After a start, the hosts are saved once the node has had this long to find its peers.
 const FIRST_HOSTS_MS: u64 = 60_000;
 /// Peers come and go all day, and each write wears the card.
@@ -27,6 +34,8 @@ const HOSTS_INTERVAL_MS: u64 = DAY_MS / 4;
 /// What `run --rescue` gives to the node that it starts.
 pub struct Rescue {
     pub mark: RunMarkFile,
+    /// `Running` asks the node to check its database beside its work. The node keeps it up to date.
+    pub database_check: Rc<Cell<CheckState>>,
     /// Whether a start that finds the database damaged would now fetch the chain by itself.
     pub may_fetch_chain: Box<dyn Fn() -> bool>,
     /// What is missing from the configuration, if that may be damage as well as an edit.
@@ -45,7 +54,8 @@ pub(super) struct Safeguards {
     checked: (u32, SealIndex),
     next_check_at: Monotonic,
     next_hosts_at: Monotonic,
-    has_started: bool,
+    /// When to look again whether the start has succeeded. `None` once it has.
+    starting_until: Option<Monotonic>,
 }
 
 impl Safeguards {
@@ -60,29 +70,24 @@ impl Safeguards {
             key_files: key_files.may_be_copied().then_some(key_files),
             recovery_state,
             is_unsaved: false,
+            starting_until: rescue.is_some().then_some(STARTED_AT),
             rescue,
             checked: (0, SealIndex::GENESIS),
             next_check_at: Monotonic(0),
             next_hosts_at: Monotonic(FIRST_HOSTS_MS),
-            has_started: false,
         }
     }
 
     /// When [`Self::turn`] has to be called although no input has come.
     pub(super) fn next_wake(&self) -> Option<Monotonic> {
-        (!self.has_started && self.rescue.is_some()).then_some(STARTED_AT)
+        self.starting_until
     }
 
     /// Call this after each input. Returns whether the node is to restart for a repair.
-    pub(super) fn turn(&mut self, now: Monotonic, engine: &Engine) -> bool {
-        if !self.has_started && now >= STARTED_AT {
-            self.has_started = true;
-            if let Some(rescue) = &self.rescue {
-                rescue.mark.update(|mark| {
-                    mark.early_deaths = 0;
-                    mark.repairs = 0;
-                });
-            }
+    pub(super) fn turn(&mut self, now: Monotonic, engine: &mut Engine) -> bool {
+        if self.follow_start(now, engine) == CheckState::Failed {
+            // The mark still counts this start as a death, so the next one checks first.
+            return true;
         }
 
         let is_check_due = now >= self.next_check_at;
@@ -110,6 +115,23 @@ impl Safeguards {
         }
         // Without the request, the next start would not check the database.
         RepairRequest::Check.leave(&self.data_dir).is_ok()
+    }
+
+    /// Advances the check of the database, and notes in the mark when the start has succeeded.
+    fn follow_start(&mut self, now: Monotonic, engine: &mut Engine) -> CheckState {
+        let (Some(rescue), Some(_)) = (&self.rescue, self.starting_until) else {
+            return CheckState::Done;
+        };
+        let check = engine.poll_database_check();
+        rescue.database_check.set(check);
+
+        if check == CheckState::Done && now >= STARTED_AT {
+            self.starting_until = None;
+            rescue.mark.update(RunMark::reset_counts);
+        } else {
+            self.starting_until = Some(period_end(now, CHECK_POLL_MS));
+        }
+        check
     }
 
     /// Saves all that has changed. Call it also before the node stops.

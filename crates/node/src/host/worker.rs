@@ -1,7 +1,7 @@
 //! Runs long computations on another thread, so that they delay no block or vote.
 //!
 //! Name lookups, `smol::fs`, `unblock` and `smol::spawn` start threads. In a node, only the
-//! resolver and this module may do that.
+//! resolver, the check of the database and this module may do that.
 
 use std::sync::Arc;
 

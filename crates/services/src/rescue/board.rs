@@ -1,8 +1,9 @@
 //! The files of a node that does not run, and what this process has tried with them. It carries out
 //! what `next` decides.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
 use hypernode_cli_support::error::CommandError;
 use hypernode_cli_support::exit::Exit;
@@ -15,9 +16,10 @@ use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::network::Network;
 use hypernode_node::disk::file_io::DiskState;
 use hypernode_node::disk::file_permissions;
+use hypernode_node::disk::lmdb::CheckState;
 use hypernode_node::disk::repair_note::Repair;
 use hypernode_node::disk::repair_request::RepairRequest;
-use hypernode_node::disk::run_mark::RunMarkFile;
+use hypernode_node::disk::run_mark::{RunMark, RunMarkFile};
 use hypernode_node::disk::sign_state_file::SignStateFile;
 use hypernode_node::driver::{Rescue, RunError};
 
@@ -39,6 +41,8 @@ pub(super) struct Board<'a> {
     /// The requests that were on the disk when the process began.
     requests: Requests,
     checked: RefCell<Option<Checked>>,
+    /// The check that the node makes beside its work.
+    running_check: Rc<Cell<CheckState>>,
     start_failure: RefCell<Option<CommandError>>,
     repair_failure: RefCell<Option<CommandError>>,
 }
@@ -58,6 +62,7 @@ impl<'a> Board<'a> {
             review,
             requests,
             checked: RefCell::default(),
+            running_check: Rc::default(),
             start_failure: RefCell::default(),
             repair_failure: RefCell::default(),
         })
@@ -86,6 +91,7 @@ impl<'a> Board<'a> {
         let attempts = Attempts {
             needs_check: mark.needs_check,
             early_deaths: mark.early_deaths,
+            has_asked: mark.trouble.is_some(),
             is_unrecorded: DiskState::probe(self.mark.folder()) == DiskState::Full,
             repairs: mark.repairs,
             has_repair_failed: self.repair_failure.borrow().is_some(),
@@ -112,7 +118,10 @@ impl<'a> Board<'a> {
     }
 
     /// Notes that the node is about to run, and returns what it needs for that.
-    pub(super) fn begin_run(&self) -> Rescue {
+    pub(super) fn begin_run(&self, checks_database: bool) -> Rescue {
+        if checks_database {
+            self.running_check.set(CheckState::Running);
+        }
         RepairRequest::delete_all(&self.layers().data_dir());
         self.mark.update(|mark| {
             mark.needs_check = true;
@@ -134,7 +143,27 @@ impl<'a> Board<'a> {
         if let Some(doubt) = &doubt {
             print_stderr(format_args!("warning: {doubt}"));
         }
-        Rescue { mark: self.mark.clone(), may_fetch_chain: Box::new(may_fetch_chain), doubt }
+        Rescue {
+            mark: self.mark.clone(),
+            database_check: Rc::clone(&self.running_check),
+            may_fetch_chain: Box::new(may_fetch_chain),
+            doubt,
+        }
+    }
+
+    /// Notes that the node has stopped in order. A check that has not passed is left to the next start.
+    pub(super) fn end_run(&self) {
+        match self.running_check.get() {
+            CheckState::Done => self.mark.delete(),
+            CheckState::Running => self.mark.update(RunMark::reset_counts),
+            // The run still counts as an early death, so the next start checks first.
+            CheckState::Failed => {}
+        }
+    }
+
+    /// Whether the node was to check its database, and has not found it intact.
+    pub(super) fn is_unchecked(&self) -> bool {
+        self.running_check.get() != CheckState::Done
     }
 
     /// Notes that the owner is told of this trouble, and resets the counts of deaths and repairs.
@@ -144,8 +173,7 @@ impl<'a> Board<'a> {
         self.mark.update(|mark| {
             mark.trouble = Some(trouble.describe().to_owned());
             mark.question = Some(question);
-            mark.early_deaths = 0;
-            mark.repairs = 0;
+            mark.reset_counts();
         });
     }
 
@@ -155,7 +183,7 @@ impl<'a> Board<'a> {
 
     pub(super) fn note_failed_start(&self, failure: CommandError) {
         self.mark.update(|mark| {
-            mark.needs_check = false;
+            mark.needs_check = self.is_unchecked();
             mark.early_deaths = 0;
         });
         self.start_failure.replace(Some(failure));

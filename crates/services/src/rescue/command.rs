@@ -112,7 +112,7 @@ fn find_trouble(board: &Board<'_>) -> Result<Option<Diagnosis>, CommandError> {
         match board.next_step() {
             Next::CheckDatabase => board.check_database(),
             Next::Repair(_, trouble) | Next::Ask(trouble) => return Ok(Some(trouble)),
-            Next::Start | Next::Restart => return Ok(None),
+            Next::Start | Next::StartAndCheck | Next::Restart => return Ok(None),
             Next::Exit(cause) => return Err(board.failure_of(cause)),
         }
     }

@@ -65,8 +65,7 @@ pub(super) fn check(layers: &Layers) -> Checked {
                     sealed.is_some_and(|(seal_index, _)| seal_index > SealIndex::GENESIS);
                 return Checked { check: Check::Intact { has_seals }, failure: None };
             };
-            let key = flaw.key.as_ref().map_or(String::new(), |key| format!(", {key}"));
-            (Check::Damaged, format!("{}{key}: {}", flaw.table, flaw.why))
+            (Check::Damaged, flaw.to_string())
         }
         Err(StoreError::Io { source, .. }) if is_shortage(&source) => {
             let message = format!("the database in {} cannot be checked", dir.display());

@@ -183,6 +183,8 @@ pub(super) struct Attempts {
     /// Whether the last process has died, or has found damage in the database.
     pub needs_check: bool,
     pub early_deaths: u32,
+    /// Whether the page with the repairs has been served.
+    pub has_asked: bool,
     /// Whether the next process would not learn of a death of this one.
     pub is_unrecorded: bool,
     /// How many repairs the board has begun by itself.

@@ -30,6 +30,8 @@ const REPAIRS_MAX: usize = Repair::ALL.len();
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Next {
     Start,
+    /// Start, and check the database beside the node's work. If that fails, start the process again.
+    StartAndCheck,
     /// Read the whole database without LMDB, which a damaged page can crash. Then decide again.
     CheckDatabase,
     /// Make this repair, and start the process again.
@@ -192,6 +194,9 @@ fn judge_database(facts: &Facts) -> Option<Next> {
         // A crash that cannot be recorded would be repeated for ever, so then we check first.
         let may_have_died = attempts.needs_check || attempts.is_unrecorded;
         let is_requested = requests.check || requests.database_repair;
+        if !is_requested && may_check_while_running(facts) {
+            return Some(Next::StartAndCheck);
+        }
         if may_have_died || is_requested {
             return Some(Next::CheckDatabase);
         }
@@ -208,6 +213,24 @@ fn judge_database(facts: &Facts) -> Option<Next> {
         Some(false) | None => database_trouble(facts, Cause::RepairRequested),
     };
     Some(Next::Ask(trouble))
+}
+
+/// Whether a node that ran well has died, and nothing else is wrong. Most such deaths come from a
+/// kill or from a lack of memory, so the node need not wait for the check. After any further trouble
+/// the check comes first. So a page that crashes the node cannot keep it from ever being found.
+fn may_check_while_running(facts: &Facts) -> bool {
+    let attempts = &facts.attempts;
+    let is_first_trouble =
+        attempts.early_deaths == 0 && attempts.repairs == 0 && !attempts.has_asked;
+    let can_write =
+        facts.disk == DiskState::Writable && !attempts.is_unrecorded && !attempts.has_repair_failed;
+
+    attempts.needs_check
+        && is_first_trouble
+        && can_write
+        && facts.database.file == DatabaseFile::Present
+        && judge_twin(facts).is_none()
+        && judge_sign_state(facts).is_none()
 }
 
 /// Whether a node that has had a chain finds an empty file in its place, or none. LMDB would take

@@ -1,7 +1,7 @@
 //! Measures and checks a database by reading its file directly, without LMDB.
 //!
-//! The node must be stopped, because otherwise pages would change while they are read. What the
-//! journal holds is checked and counted as if it had been taken in.
+//! For [`inspect`] the node must be stopped, because otherwise pages would change while they are
+//! read. What the journal holds is checked and counted as if it had been taken in.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -15,12 +15,12 @@ use hypernode_core::types::hex;
 
 use super::changes::Changes;
 use super::journal::damage::JournalDamage;
-use super::pages::{self, PageError};
+use super::pages::{self, MetaPage, PageError};
 use super::review::RecordChecker;
 use super::walk::{Flaws, PageWalk, RecordVisitor};
 use super::{
-    CLEAN_SHUTDOWN_KEY, FORMAT, FORMAT_KEY, JOURNAL_SALT_KEY, NETWORK_ID_KEY,
-    SIGN_STATE_MIRROR_KEY, StoreError, journal, layout, raw, value,
+    CLEAN_SHUTDOWN_KEY, FORMAT, FORMAT_KEY, METADATA_KEYS, NETWORK_ID_KEY, SIGN_STATE_MIRROR_KEY,
+    StoreError, journal, layout, raw, value,
 };
 use crate::disk::directory::Lock;
 use crate::disk::sign_state_mirror;
@@ -96,6 +96,23 @@ pub fn inspect(
     Ok(found)
 }
 
+/// Checks every page and record of one commit, without the journal. The node may go on writing, if
+/// the caller holds a read transaction of that commit.
+pub(super) fn inspect_commit(
+    file: &File,
+    meta: MetaPage,
+    network: Hash,
+    is_cancelled: &dyn Fn() -> bool,
+) -> io::Result<Flaws> {
+    let mut no_progress = |_: usize, _: usize| {};
+    let mut walk = PageWalk::new(file, meta, &mut no_progress)?;
+    walk.cancel_when(is_cancelled);
+
+    let mut found = Inspection::default();
+    inspect_trees(walk, &Changes::default(), Some(network), Depth::Records, &mut found)?;
+    Ok(found.flaws)
+}
+
 fn inspect_file(
     file: &File,
     journaled: &Changes,
@@ -117,8 +134,19 @@ fn inspect_file(
     found.map_bytes = meta.map_bytes as u64;
     found.used_bytes = (meta.last_page + 1) as u64 * found.page_bytes;
 
+    inspect_trees(PageWalk::new(file, meta, progress)?, journaled, network, depth, &mut found)?;
+    Ok(found)
+}
+
+/// Walks the records and the free pages, and adds what they show to `found`.
+fn inspect_trees(
+    mut walk: PageWalk<'_>,
+    journaled: &Changes,
+    network: Option<Hash>,
+    depth: Depth,
+    found: &mut Inspection,
+) -> io::Result<()> {
     let mut flaws = Flaws::default();
-    let mut walk = PageWalk::new(file, meta, progress)?;
     let mut metadata = BTreeMap::new();
     let mut checker = RecordChecker::default();
     let mut newest_seal = Vec::new();
@@ -168,7 +196,7 @@ fn inspect_file(
         (checkpoint.index, checkpoint.height.0)
     });
     found.flaws = flaws;
-    Ok(found)
+    Ok(())
 }
 
 /// Calls `visit` on every record in key order, with the journal's changes in place of LMDB's rows.
@@ -234,10 +262,19 @@ fn check_metadata(metadata: &BTreeMap<Vec<u8>, Vec<u8>>, network: Option<Hash>, 
         add(SIGN_STATE_MIRROR_KEY, "it is damaged");
     }
 
-    let known =
-        [FORMAT_KEY, NETWORK_ID_KEY, CLEAN_SHUTDOWN_KEY, SIGN_STATE_MIRROR_KEY, JOURNAL_SALT_KEY]
-            .map(str::as_bytes);
-    for name in metadata.keys().filter(|name| !known.contains(&name.as_slice())) {
+    for name in metadata.keys().filter(|name| !is_known_metadata(name)) {
         add(&String::from_utf8_lossy(name), "nobody knows it");
     }
+}
+
+/// Whether one metadata record shows no damage. Opening the store compares format and network.
+pub(super) fn is_sound_metadata(name: &[u8], value: &[u8]) -> bool {
+    if name == SIGN_STATE_MIRROR_KEY.as_bytes() {
+        return sign_state_mirror::is_whole(value);
+    }
+    is_known_metadata(name)
+}
+
+fn is_known_metadata(name: &[u8]) -> bool {
+    METADATA_KEYS.iter().any(|known| known.as_bytes() == name)
 }

@@ -295,6 +295,26 @@ impl Page {
         }
     }
 
+    /// Parses all nodes. LMDB leaves no gaps between them, so a gap is a node that was lost.
+    pub(super) fn nodes(&self) -> PageResult<Vec<PageNode<'_>>> {
+        let mut nodes = Vec::with_capacity(self.node_count());
+        let mut filled_bytes = 0;
+        for number in 0..self.node_count() {
+            let node = self.node(number)?;
+            let value_bytes = match node.value {
+                PageNodeValue::Child(_) => 0,
+                PageNodeValue::Inline(value) => value.len(),
+                PageNodeValue::Overflow { .. } => WORD_BYTES,
+            };
+            filled_bytes += (NODE_HEADER_BYTES + node.key.len() + value_bytes).next_multiple_of(2);
+            nodes.push(node);
+        }
+        if self.free_space_end() + filled_bytes != self.bytes.len() {
+            return corrupt(format!("page {}: its nodes do not fill it", self.number));
+        }
+        Ok(nodes)
+    }
+
     fn free_space_start(&self) -> usize {
         usize::from(u16_at(&self.bytes, PAGE_HEADER_BYTES - 4))
     }

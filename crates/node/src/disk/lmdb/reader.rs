@@ -11,6 +11,7 @@ use std::path::Path;
 use hypernode_core::contract::tables::{DbView, Table};
 use hypernode_core::types::message::space::SnapshotPart;
 
+use super::access_check::AccessCheck;
 use super::changes::{Change, Changes};
 use super::kept_txn::{KeptTxn, ReadTxn};
 use super::layout::{self, SearchStep, TableLayout};
@@ -66,6 +67,7 @@ impl<'a> StoreView<'a> {
         let failure = match get(self.view.as_ref()?) {
             Ok(found) => return found,
             Err(ReadError::Heed(error)) => StoreError::from_lmdb(self.dir, "read", error),
+            Err(ReadError::AccessCheck(error)) => error,
             Err(damage) => StoreError::damaged(self.dir, damage.to_string()),
         };
         self.failure.borrow_mut().get_or_insert(failure);
@@ -100,6 +102,8 @@ impl DbView for StoreView<'_> {
 enum ReadError {
     #[error("{0}")]
     Heed(#[from] heed::Error),
+    #[error("{0}")]
+    AccessCheck(#[from] StoreError),
     #[error("a value of table {} is not what was written", .0.name())]
     BadChecksum(Table),
     #[error("the records of table {} are not in their order", .0.name())]
@@ -113,14 +117,17 @@ pub(super) struct TreeView<'a> {
     pub journaled: Cow<'a, Changes>,
     /// Where the transaction waits for the next reader.
     pub keep_in: Option<&'a KeptTxn>,
+    /// Set while the database is unchecked.
+    pub access_check: Option<&'a AccessCheck>,
 }
 
 impl TreeView<'_> {
-    fn get(&self, tree_key: &[u8]) -> heed::Result<Option<&[u8]>> {
-        match self.journaled.get(tree_key) {
-            Some((_, stored)) => Ok(stored),
-            None => self.tree.get(&self.txn, tree_key),
+    fn get(&self, tree_key: &[u8]) -> Result<Option<&[u8]>, ReadError> {
+        if let Some((_, stored)) = self.journaled.get(tree_key) {
+            return Ok(stored);
         }
+        self.check_access(tree_key)?;
+        Ok(self.tree.get(&self.txn, tree_key)?)
     }
 
     fn next(&self, table: Table, from: &[u8]) -> Result<Option<Entry>, ReadError> {
@@ -165,7 +172,8 @@ impl TreeView<'_> {
     }
 
     /// The first row at or after a tree key. It has no value if the journal has deleted it.
-    fn first_from(&self, tree_key: &[u8]) -> heed::Result<Option<Change<'_>>> {
+    fn first_from(&self, tree_key: &[u8]) -> Result<Option<Change<'_>>, ReadError> {
+        self.check_access(tree_key)?;
         let committed = self.tree.get_greater_than_or_equal_to(&self.txn, tree_key)?;
         let committed = committed.map(|(key, stored)| (key, Some(stored)));
         let rows = [self.journaled.first_from(tree_key), committed];
@@ -174,12 +182,20 @@ impl TreeView<'_> {
     }
 
     /// The last row before a tree key. It has no value if the journal has deleted it.
-    fn last_before(&self, tree_key: &[u8]) -> heed::Result<Option<Change<'_>>> {
+    fn last_before(&self, tree_key: &[u8]) -> Result<Option<Change<'_>>, ReadError> {
+        self.check_access(tree_key)?;
         let committed = self.tree.get_lower_than(&self.txn, tree_key)?;
         let committed = committed.map(|(key, stored)| (key, Some(stored)));
         let rows = [committed, self.journaled.last_before(tree_key)];
         // Of equal keys `max_by_key` takes the last, which is the journal's.
         Ok(rows.into_iter().flatten().max_by_key(|(key, _)| *key))
+    }
+
+    fn check_access(&self, tree_key: &[u8]) -> Result<(), StoreError> {
+        match self.access_check {
+            Some(access_check) => access_check.check(tree_key),
+            None => Ok(()),
+        }
     }
 }
 

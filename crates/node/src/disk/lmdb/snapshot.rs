@@ -72,7 +72,14 @@ impl ReadOnlyStore {
         let tree = tree.ok_or_else(|| StoreError::damaged(&dir, "it has no tree"))?;
         let page_bytes = u64::from(env.unnamed_database_stat().page_size);
 
-        let open = OpenStore { kept_txn: KeptTxn::default(), env, tree, page_bytes, file };
+        let open = OpenStore {
+            kept_txn: KeptTxn::default(),
+            background_check: None,
+            env,
+            tree,
+            page_bytes,
+            file,
+        };
         if open.used_bytes() > open.file.metadata().map_err(io_failed)?.len() {
             return Err(StoreError::damaged(&dir, "its file is cut off"));
         }
@@ -112,7 +119,13 @@ impl ReadOnlyStore {
             let txn = self.open.begin_read(&self.dir)?;
             let journaled = Cow::Owned(self.open.replay_journal(&self.dir, &txn)?);
             if self.open.begin_read(&self.dir)?.id() == txn.id() {
-                return Ok(TreeView { tree: self.open.tree, txn, journaled, keep_in: None });
+                return Ok(TreeView {
+                    tree: self.open.tree,
+                    txn,
+                    journaled,
+                    keep_in: None,
+                    access_check: None,
+                });
             }
         }
         let why = io::Error::other("the node writes faster than its journal can be read");

@@ -113,10 +113,19 @@ impl DiskUsage {
         self.map_max_bytes.saturating_sub(self.used_bytes)
     }
 
-    /// The free bytes of the disk and inside the file. Unlimited if the disk reports no size.
+    /// The free bytes of the disk and inside the file.
     pub(crate) fn available_disk_bytes(&self) -> u64 {
-        let free = if self.disk_bytes == 0 { u64::MAX } else { self.disk_free_bytes };
-        free.saturating_add(self.file_bytes.saturating_sub(self.used_bytes))
+        self.free_bytes_outside().saturating_add(self.file_bytes.saturating_sub(self.used_bytes))
+    }
+
+    /// How much LMDB can add to its pages of `allocated_bytes`, if it reuses none of them.
+    pub(super) fn room_to_grow_bytes(&self, allocated_bytes: u64) -> u64 {
+        self.map_max_bytes.saturating_sub(allocated_bytes).min(self.free_bytes_outside())
+    }
+
+    /// The free bytes of the disk. Unlimited if the disk reports no size.
+    fn free_bytes_outside(&self) -> u64 {
+        if self.disk_bytes == 0 { u64::MAX } else { self.disk_free_bytes }
     }
 }
 

@@ -3,8 +3,8 @@
 //! Flash cards lose bits and pages. A corrupt block would fail its hash, but a corrupt undo record
 //! would go unnoticed, and make this node diverge from the others.
 //!
-//! The checksum does not protect LMDB's own pages, which only `db check` examines. A node does not
-//! run that check when it starts, because reading a whole card takes minutes.
+//! The checksum does not protect LMDB's own pages. They are examined only by `db check`, and after a
+//! crash, because reading a whole card takes minutes.
 
 use hypernode_core::contract::tables::Table;
 use hypernode_core::types::hash::hash;

@@ -3,7 +3,7 @@
 
 use std::cmp::Ordering;
 use std::fs::File;
-use std::io;
+use std::{fmt, io};
 
 use super::layout;
 use super::pages::{self, MetaPage, Page, PageError, PageKind, PageNodeValue, TreeDescriptor};
@@ -39,6 +39,7 @@ pub(super) struct PageWalk<'a> {
     used_page_count: usize,
     free_page_count: usize,
     progress: &'a mut dyn FnMut(usize, usize),
+    is_cancelled: &'a dyn Fn() -> bool,
 }
 
 /// A callback that gets a record's key and value, and the list to which it adds flaws.
@@ -60,6 +61,15 @@ struct TreeWalk<'c, 'v> {
 struct KeyRange<'k> {
     low: Option<&'k [u8]>,
     high: Option<&'k [u8]>,
+}
+
+impl fmt::Display for DamageFinding {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.key {
+            Some(key) => write!(formatter, "{}, {key}: {}", self.table, self.why),
+            None => write!(formatter, "{}: {}", self.table, self.why),
+        }
+    }
 }
 
 impl Flaws {
@@ -88,7 +98,27 @@ impl<'a> PageWalk<'a> {
             used_page_count: 2,
             free_page_count: 0,
             progress,
+            is_cancelled: &|| false,
         })
+    }
+
+    /// Makes the traversal end with an error once `is_cancelled` says so.
+    pub(super) fn cancel_when(&mut self, is_cancelled: &'a dyn Fn() -> bool) {
+        self.is_cancelled = is_cancelled;
+    }
+
+    /// Takes the meta page's word for the size of the tree of records, in place of `visit_records`.
+    pub(super) fn skip_records(&mut self) {
+        let tree = self.meta.main;
+        for pages in [tree.branch_pages, tree.leaf_pages, tree.overflow_pages] {
+            // A damaged count must not overflow the sum.
+            self.used_page_count += pages.min(self.meta.last_page);
+        }
+    }
+
+    /// For each page of the file, whether it was visited or is listed as free.
+    pub(super) fn into_visited(self) -> Vec<bool> {
+        self.visited
     }
 
     /// Calls `visit` on every record, in key order.
@@ -189,6 +219,10 @@ impl<'a> PageWalk<'a> {
         bounds: KeyRange<'_>,
         flaws: &mut Flaws,
     ) -> io::Result<()> {
+        if (self.is_cancelled)() {
+            return Err(io::ErrorKind::Interrupted.into());
+        }
+
         let kind = if depth == 1 { PageKind::Leaf } else { PageKind::Branch };
         let read = if self.mark_visited(number) {
             Page::read(self.file, &self.meta, number, kind)

@@ -21,8 +21,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::Next;
 use crate::rescue::trouble::{DamagedPart, Diagnosis, RepairAction};
-use card::{Disk, File, Harm, Kind, World};
+use card::{Disk, File, Harm, Kind, Mark, World};
 use configuration::Reviews;
 use process::{End, Health, Process};
 
@@ -191,6 +192,24 @@ fn try_all_states(kind: Kind) {
 
     println!("{kind:?}: {} states", search.advised.len());
     search.assert_advice_never_loops();
+}
+
+#[test]
+fn killed_board_waits_for_its_check_only_after_a_further_trouble() {
+    let first_step = |world: World| Process::new(world).first_step(&mut Reviews::default());
+    let killed = World::killed(Kind::Holder);
+    assert_eq!(first_step(World::stopped(Kind::Holder)), Next::Start);
+    assert_eq!(first_step(killed), Next::StartAndCheck);
+
+    for world in [
+        World { mark: Mark { early_deaths: 1, ..killed.mark }, ..killed },
+        World { mark: Mark { repairs: 1, ..killed.mark }, ..killed },
+        World { mark: Mark { has_asked: true, ..killed.mark }, ..killed },
+        killed.after(Mishap::Disk(Disk::FullWithMark)),
+        killed.after(Mishap::Harm(File::SignState, Harm::Zeroed)),
+    ] {
+        assert_eq!(first_step(world), Next::CheckDatabase, "{world:#?}");
+    }
 }
 
 #[test]

@@ -198,6 +198,7 @@ pub(super) enum Plan {
 pub(super) struct Mark {
     pub needs_check: bool,
     pub early_deaths: u32,
+    pub has_asked: bool,
     pub repairs: u32,
 }
 

@@ -71,9 +71,15 @@ impl Process {
 
         for _ in 0..DECISIONS_MAX {
             match next_step(&self.facts()) {
-                Next::Start => match self.start() {
+                next @ (Next::Start | Next::StartAndCheck) => match self.start() {
                     Ok(health) => return End::Runs(health),
                     Err(Stop::Crash) => return End::Restart,
+                    // The node meets the damage at once, or its check finds it later.
+                    Err(Stop::Failure(failure))
+                        if next == Next::StartAndCheck && failure.is_about_database =>
+                    {
+                        return End::Restart;
+                    }
                     Err(Stop::Failure(failure)) => self.note_failed_start(failure),
                 },
                 Next::CheckDatabase => self.check_database(),
@@ -85,12 +91,18 @@ impl Process {
                 Next::Ask(trouble) => {
                     self.delete_requests();
                     self.mark(|it| (it.early_deaths, it.repairs) = (0, 0));
+                    self.mark(|mark| mark.has_asked = true);
                     return End::Page(trouble);
                 }
                 Next::Exit(cause) => panic!("there is no page after {cause:?}: {:#?}", self.world),
             }
         }
         panic!("the process decides for ever: {:#?}", self.world);
+    }
+
+    pub(super) fn first_step(&mut self, reviews: &mut Reviews) -> Next {
+        self.in_force = Some(reviews.of(&self.world));
+        next_step(&self.facts())
     }
 
     pub(super) fn in_force(&self) -> InForce {
@@ -228,6 +240,7 @@ impl Process {
 
         self.delete_requests();
         self.mark(|it| (it.needs_check, it.early_deaths) = (true, it.early_deaths + 1));
+        self.mark(|mark| mark.has_asked = false);
         self.run_node()
     }
 
@@ -346,6 +359,7 @@ impl Process {
             attempts: Attempts {
                 needs_check: world.mark.needs_check,
                 early_deaths: world.mark.early_deaths,
+                has_asked: world.mark.has_asked,
                 is_unrecorded: world.disk == Disk::FullWithMark,
                 repairs: world.mark.repairs,
                 has_repair_failed: self.has_repair_failed,
