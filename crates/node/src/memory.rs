@@ -32,7 +32,7 @@ impl Bounds {
             to_u64(limits.accepted + limits.observers + limits.greeting) + u64::from(self.dialled);
         let short_lived_bytes =
             to_u64(connection_limits::MEMORY_BYTES + tcp::CLOSING_BYTES + tcp::RELAY_BYTES);
-        // The 400 bytes are for a message's entries in the mempool's four maps.
+        // The 400 bytes are for a message's entry in the mempool and in its indexes.
         let mempool = 2 * limits.message_bytes + limits.messages * 400;
         [
             ("connections", connections * to_u64(connection::CONNECTION_BYTES) + short_lived_bytes),

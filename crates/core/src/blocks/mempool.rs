@@ -12,12 +12,12 @@
 //! So a heartbeat finds room as long as heartbeats alone do not fill the mempool, and a block takes
 //! heartbeats first.
 
+mod pooled_txs;
 #[cfg(test)]
 mod tests;
 mod waiting_records;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
 
 use crate::contract::limits::Limits;
 use crate::contract::status::{PoolEntry, PoolStatus};
@@ -31,14 +31,8 @@ use crate::types::codec;
 use crate::types::hash::TxId;
 use crate::types::message::reserve::RefusedAuthors;
 use crate::types::tx::{Body, Tx, TxKey};
+use pooled_txs::{PooledTx, PooledTxs};
 use waiting_records::WaitingRecords;
-
-#[derive(Debug, Clone)]
-struct PooledTx {
-    tx: Rc<Tx>,
-    bytes: usize,
-    in_chain: bool,
-}
 
 /// Messages that wait for a block, by the round they are for.
 #[derive(Debug, Default)]
@@ -69,13 +63,9 @@ fn priority_of(tx: &Tx) -> Priority {
 #[derive(Debug, Default)]
 pub struct Mempool {
     limits: Limits,
-    txs: BTreeMap<TxId, PooledTx>,
-    /// Has exactly one entry for each message in `txs`.
-    keys: BTreeMap<TxKey, TxId>,
+    txs: PooledTxs,
     /// The encoded size of all messages in `txs`. At most `limits.message_bytes` between calls.
     bytes: usize,
-    /// Messages that a block of the best chain holds, by their round.
-    in_chain: BTreeSet<(Round, TxId)>,
     /// Messages that wait for a block, by their groups.
     waiting_heartbeats: WaitingTxs,
     waiting_others: WaitingTxs,
@@ -132,28 +122,28 @@ impl Mempool {
     }
 
     /// A message by its id, in the chain or not.
-    pub fn get(&self, id: &TxId) -> Option<&Rc<Tx>> {
+    pub fn get(&self, id: &TxId) -> Option<&Tx> {
         self.txs.get(id).map(|held| &held.tx)
     }
 
     /// A message by its id, if it waits for a block.
     pub fn waiting_tx(&self, id: &TxId) -> Option<&Tx> {
-        self.txs.get(id).filter(|held| !held.in_chain).map(|held| held.tx.as_ref())
+        self.txs.get(id).filter(|held| !held.in_chain).map(|held| &held.tx)
     }
 
     /// Whether a message is here, in the chain or not.
     pub fn contains(&self, id: &TxId) -> bool {
-        self.txs.contains_key(id)
+        self.txs.get(id).is_some()
     }
 
     /// Whether a message of this key is here, in the chain or not.
     pub(crate) fn contains_key(&self, key: &TxKey) -> bool {
-        self.keys.contains_key(key)
+        self.txs.get_by_key(key).is_some()
     }
 
     /// The id of the message of a key, in the chain or not.
     pub(crate) fn id_of(&self, key: &TxKey) -> Option<TxId> {
-        self.keys.get(key).copied()
+        self.txs.get_by_key(key).map(|held| held.id)
     }
 
     /// Whether no block can take a message of this round any more.
@@ -163,7 +153,7 @@ impl Mempool {
 
     /// The message of a key, and whether the chain has it.
     pub(crate) fn by_key(&self, key: &TxKey) -> Option<(&Tx, bool)> {
-        self.txs.get(self.keys.get(key)?).map(|held| (held.tx.as_ref(), held.in_chain))
+        self.txs.get_by_key(key).map(|held| (&held.tx, held.in_chain))
     }
 
     /// Adds a new message if a block could hold it now or in the next two seconds.
@@ -175,7 +165,7 @@ impl Mempool {
         state: &ChainState,
         rules: &Rules,
     ) -> Result<(), Refusal> {
-        if self.txs.contains_key(&id) {
+        if self.contains(&id) {
             return Ok(());
         }
         let bytes = self.check_admission(&tx, wall, state, rules)?;
@@ -202,7 +192,7 @@ impl Mempool {
         }
 
         let key = tx.key();
-        if self.keys.contains_key(&key) {
+        if self.contains_key(&key) {
             return Err(Refusal::KeyHeld);
         }
         if state.holds(&key) {
@@ -239,13 +229,13 @@ impl Mempool {
         for (at, tx) in body.messages.iter().enumerate() {
             let is_current = tx.round >= self.expired_before;
             if is_current && self.contains(&body.ids()[at]) {
-                self.mark_in_chain(body.ids()[at]);
+                self.mark_in_chain(&body.ids()[at], tx);
                 continue;
             }
 
             // We hold this message, or another one with the same key. The chain can hold only one
             // of them, so the other will never get into a block.
-            if let Some(id) = self.keys.get(&tx.key()).copied() {
+            if let Some(id) = self.id_of(&tx.key()) {
                 self.remove(&id);
             }
             if is_current {
@@ -259,10 +249,10 @@ impl Mempool {
     /// A block with these messages left the best chain, so they wait for a block again.
     pub fn left(&mut self, body: &BlockBody) {
         for (id, tx) in body.ids().iter().zip(&body.messages) {
-            if self.in_chain.contains(&(tx.round, *id)) {
+            if self.txs.get(id).is_some_and(|held| held.in_chain) {
                 self.remove(id);
             }
-            if tx.round >= self.expired_before && !self.keys.contains_key(&tx.key()) {
+            if tx.round >= self.expired_before && !self.contains_key(&tx.key()) {
                 let in_chain = false;
                 self.insert(*id, tx.clone(), codec::encode(tx).len(), in_chain);
                 self.make_room();
@@ -273,45 +263,32 @@ impl Mempool {
     /// Drops a message that no block will take.
     pub fn remove(&mut self, id: &TxId) {
         let Some(held) = self.txs.remove(id) else { return };
-        self.keys.remove(&held.tx.key());
         self.bytes -= held.bytes;
-        if held.in_chain {
-            self.in_chain.remove(&(held.tx.round, *id));
-        } else {
-            self.remove_from_waiting(&held);
+        if !held.in_chain {
+            self.remove_from_waiting(&held.tx, held.bytes);
         }
     }
 
     /// Drops the waiting message of this key if it is for a later round than `round`.
     pub(crate) fn remove_if_early(&mut self, key: &TxKey, round: Round) {
-        let Some(id) = self.keys.get(key).copied() else { return };
+        let Some(id) = self.id_of(key) else { return };
         if self.waiting_tx(&id).is_some_and(|tx| tx.round > round) {
             self.remove(&id);
         }
     }
 
     /// Notes that the chain has a message that we hold.
-    fn mark_in_chain(&mut self, id: TxId) {
-        let Some(held) = self.txs.get_mut(&id) else { return };
-        if held.in_chain {
-            return;
-        }
-
-        held.in_chain = true;
-        let held = held.clone();
-        self.in_chain.insert((held.tx.round, id));
-        self.remove_from_waiting(&held);
+    fn mark_in_chain(&mut self, id: &TxId, tx: &Tx) {
+        let Some(held) = self.txs.mark_in_chain(id) else { return };
+        let bytes = held.bytes;
+        self.remove_from_waiting(tx, bytes);
     }
 
-    fn remove_from_waiting(&mut self, held: &PooledTx) {
-        match (priority_of(&held.tx), held.tx.key()) {
-            (_, TxKey::Record { sender, number }) => {
-                self.records.remove(sender, number, held.bytes);
-            }
-            (Priority::Heartbeats, _) => self.waiting_heartbeats.remove(&held.tx, held.bytes),
-            (Priority::Others | Priority::Records, _) => {
-                self.waiting_others.remove(&held.tx, held.bytes);
-            }
+    fn remove_from_waiting(&mut self, tx: &Tx, bytes: usize) {
+        match (priority_of(tx), tx.key()) {
+            (_, TxKey::Record { sender, number }) => self.records.remove(sender, number, bytes),
+            (Priority::Heartbeats, _) => self.waiting_heartbeats.remove(tx, bytes),
+            (Priority::Others | Priority::Records, _) => self.waiting_others.remove(tx, bytes),
         }
     }
 
@@ -323,8 +300,8 @@ impl Mempool {
 
         let mut expired: Vec<TxId> = self.waiting_heartbeats.before(first_kept).collect();
         expired.extend(self.waiting_others.before(first_kept));
-        let in_chain = self.in_chain.iter().take_while(|(round, _)| *round < first_kept);
-        expired.extend(in_chain.map(|(_, id)| *id));
+        let in_chain = self.txs.in_chain().take_while(|held| held.tx.round < first_kept);
+        expired.extend(in_chain.map(|held| held.id));
 
         // A heartbeat that was signed while our clock was ahead has the tag of an old seal. Once
         // its round has come, it would keep out the right heartbeat, which earns shares.
@@ -343,7 +320,7 @@ impl Mempool {
     /// Messages for a block: heartbeats first, and records last.
     pub fn candidates(&self) -> impl Iterator<Item = IdentifiedTx> + '_ {
         self.waiting().filter_map(|id| {
-            let tx = (*self.txs.get(&id)?.tx).clone();
+            let tx = self.get(&id)?.clone();
             Some(IdentifiedTx { id, tx })
         })
     }
@@ -437,11 +414,8 @@ impl Mempool {
     }
 
     fn insert(&mut self, id: TxId, tx: Tx, bytes: usize, in_chain: bool) {
-        self.keys.insert(tx.key(), id);
         self.bytes += bytes;
-        if in_chain {
-            self.in_chain.insert((tx.round, id));
-        } else {
+        if !in_chain {
             match (priority_of(&tx), tx.key()) {
                 (_, TxKey::Record { sender, number }) => {
                     self.records.insert(sender, number, tx.round, id, bytes);
@@ -452,13 +426,12 @@ impl Mempool {
                 }
             }
         }
-        self.txs.insert(id, PooledTx { tx: Rc::new(tx), bytes, in_chain });
+        self.txs.insert(PooledTx { id, tx, bytes, in_chain });
     }
 
     /// Drops messages until the mempool is within its bounds. Messages in the chain go first, then
     /// records, then the other waiting messages, the oldest first, and heartbeats last.
     fn make_room(&mut self) {
-        debug_assert_eq!(self.keys.len(), self.txs.len(), "one message for each key");
         while self.txs.len() > self.limits.messages || self.bytes > self.limits.message_bytes {
             let Some(id) = self.next_to_evict() else { break };
             self.remove(&id);
@@ -466,8 +439,8 @@ impl Mempool {
     }
 
     fn next_to_evict(&self) -> Option<TxId> {
-        if let Some((_, id)) = self.in_chain.first() {
-            return Some(*id);
+        if let Some(held) = self.txs.in_chain().next() {
+            return Some(held.id);
         }
         if let Some(id) = self.records.next_to_evict() {
             return Some(id);

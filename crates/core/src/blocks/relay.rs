@@ -455,7 +455,7 @@ impl Relay {
         let has_long_record =
             held.clone().any(|tx| matches!(&tx.body, Body::Record(record) if !record.is_valid()));
         let most = if has_long_record { TX_IDS_PER_REQUEST_MAX } else { IDS_MAX };
-        let list: Vec<Tx> = held.take(most).map(|tx| (**tx).clone()).collect();
+        let list: Vec<Tx> = held.take(most).cloned().collect();
 
         for id in ids {
             self.mark_holder(id, to);
@@ -470,10 +470,5 @@ fn collect_messages(
     mempool: &Mempool,
     outside_pool: &BTreeMap<TxId, Tx>,
 ) -> Option<Vec<Tx>> {
-    ids.iter()
-        .map(|id| match mempool.get(id) {
-            Some(tx) => Some((**tx).clone()),
-            None => outside_pool.get(id).cloned(),
-        })
-        .collect()
+    ids.iter().map(|id| mempool.get(id).or_else(|| outside_pool.get(id)).cloned()).collect()
 }

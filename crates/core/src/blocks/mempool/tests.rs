@@ -292,7 +292,7 @@ fn counts_match_a_recount_after_random_changes() {
             assert_eq!(status.bytes, bytes as u64, "seed {seed}");
             assert_eq!(test.mempool.candidates().count(), waiting.len(), "seed {seed}");
             assert!(model.0.keys().all(|id| test.mempool.contains(id)), "seed {seed}");
-            assert_eq!(test.mempool.keys.len(), model.0.len(), "seed {seed}");
+            assert_eq!(test.mempool.txs.len(), model.0.len(), "seed {seed}");
         }
         assert!(!test.mempool.contains(&TxId(Hash::default())));
     }
