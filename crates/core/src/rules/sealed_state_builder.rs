@@ -89,7 +89,9 @@ pub struct SealedStateBuilder {
     /// The members heard since the last seal, each with the last round in which it was heard.
     last_seen_rounds: BTreeMap<PublicKey, Round>,
     beacon: Beacon,
+    /// The commitments since the last seal. The earlier ones stay in the state of that seal.
     commitments: BTreeMap<(Round, PublicKey), Hash>,
+    /// The keys of the messages since the last seal. The earlier ones stay there, too.
     included_message_keys: BTreeSet<Statement>,
     /// Proven equivocations. They are kept so that no later block can report one of them again.
     offences: BTreeSet<Offence>,
@@ -107,7 +109,6 @@ impl SealedStateBuilder {
     /// Begins at this seal, without any block.
     pub fn new(before: Rc<Anchor>) -> SealedStateBuilder {
         let state = &before.state;
-        let commitments = state.commitments.iter();
         SealedStateBuilder {
             last_block_round: state.round,
             beats: BlockBeats::always(state.round),
@@ -129,10 +130,8 @@ impl SealedStateBuilder {
             first_round: None,
             last_seen_rounds: BTreeMap::new(),
             beacon: Beacon::new(&state.beacon),
-            commitments: commitments
-                .map(|due| ((due.round, due.public_key), due.commitment))
-                .collect(),
-            included_message_keys: state.statements.iter().copied().collect(),
+            commitments: BTreeMap::new(),
+            included_message_keys: BTreeSet::new(),
             offences: state.offences.iter().copied().collect(),
             offenders: BTreeSet::new(),
             ballots: state
@@ -258,7 +257,8 @@ impl SealedStateBuilder {
             return;
         }
         let later = Statement { round: round.next(), sender, subject: Subject::Ballot };
-        if !self.included_message_keys.contains(&later) {
+        let is_later_sealed = self.previous_seal.state.statements.binary_search(&later).is_ok();
+        if !is_later_sealed && !self.included_message_keys.contains(&later) {
             decisions::cast(&mut self.ballots, sender, round, decisions);
         }
     }
@@ -305,12 +305,8 @@ impl SealedStateBuilder {
 
         // Keep only the commitments, statements and offences that later blocks are checked against.
         let next_round = self.last_block_round.next();
-        let commitments =
-            self.commitments.iter().filter(|((due_round, _), _)| *due_round >= next_round);
-        let statements = self
-            .included_message_keys
-            .iter()
-            .filter(|statement| statement.round >= self.last_block_round);
+        let commitments = self.commitments_from(next_round);
+        let statements = self.statements_from(self.last_block_round);
         let offences = self.offences.iter().filter(|offence| {
             is_within_evidence_age(&offence.kind, next_round, &self.last_referenced_seal)
         });
@@ -329,8 +325,8 @@ impl SealedStateBuilder {
             active_since,
             full_seals,
             beacon: self.next_beacon(),
-            commitments: commitments.map(|(key, value)| Commitment::from((*key, *value))).collect(),
-            statements: statements.copied().collect(),
+            commitments,
+            statements,
             offences: offences.copied().collect(),
             penalties: self.penalties(network),
             voters,
@@ -347,6 +343,31 @@ impl SealedStateBuilder {
         let weight_of = weight_lookup(&self.previous_seal, network);
         state.figures = self.figures.current_figures(network, weight_of, members);
         without_spare_room(state)
+    }
+
+    /// The commitments that are due in this round or later, sorted. One since the last seal
+    /// replaces a sealed one of the same member and round.
+    fn commitments_from(&self, round: Round) -> Vec<Commitment> {
+        let sealed = self.previous_seal.state.commitments.iter().copied();
+        let sealed = sealed.filter(|due| due.round >= round);
+        let kept =
+            sealed.filter(|due| !self.commitments.contains_key(&(due.round, due.public_key)));
+        let added = self.commitments.iter().map(|(key, value)| Commitment::from((*key, *value)));
+        let added = added.filter(|due| due.round >= round);
+
+        let mut commitments: Vec<Commitment> = kept.chain(added).collect();
+        commitments.sort_unstable();
+        commitments
+    }
+
+    /// The keys of the chain's messages for this round or a later one, sorted.
+    fn statements_from(&self, round: Round) -> Vec<Statement> {
+        let all = self.previous_seal.state.statements.iter().chain(&self.included_message_keys);
+        let mut statements: Vec<Statement> =
+            all.filter(|statement| statement.round >= round).copied().collect();
+        statements.sort_unstable();
+        statements.dedup();
+        statements
     }
 
     /// Only a beat renews the beacon.
@@ -491,6 +512,26 @@ mod tests {
     use super::*;
     use crate::types::evidence::OffenceKind;
     use crate::types::network::{BEAT_ROUNDS, Setting};
+
+    fn commitment(round: u64, member: u8, secret: u8) -> Commitment {
+        let public_key = PublicKey([member; 32]);
+        Commitment { round: Round(round), public_key, commitment: Hash([secret; 32]) }
+    }
+
+    #[test]
+    fn new_commitment_replaces_the_sealed_one_and_past_ones_are_left_out() {
+        let mut before = Anchor::genesis(&Network::test());
+        before.state.commitments =
+            vec![commitment(4, 1, 0), commitment(5, 2, 0), commitment(5, 3, 0)];
+        let mut builder = SealedStateBuilder::new(Rc::new(before));
+        for due in [commitment(4, 2, 9), commitment(5, 1, 9), commitment(5, 3, 9)] {
+            builder.commitments.insert((due.round, due.public_key), due.commitment);
+        }
+        assert_eq!(
+            builder.commitments_from(Round(5)),
+            [commitment(5, 1, 9), commitment(5, 2, 0), commitment(5, 3, 9)]
+        );
+    }
 
     #[test]
     fn offence_is_kept_while_blocks_may_name_an_earlier_round_seal() {
