@@ -27,6 +27,34 @@ pub(crate) struct FigureCounter {
     test_reports: Option<RoundTestReports>,
 }
 
+/// One addition to a member's figures at the end of a round. Their order does not matter.
+#[derive(Debug, Clone, Copy)]
+enum Credit {
+    Heard { weight: u64 },
+    Tested(TestKind, TestResult),
+    DisputedAsTester,
+}
+
+impl Credit {
+    fn add_to(self, member: &mut MemberFigures) {
+        match self {
+            Credit::Heard { weight } => {
+                member.rounds += 1;
+                member.shares += weight;
+            }
+            Credit::Tested(kind, TestResult::Passed { took_ms }) => {
+                member.tests.passed += 1;
+                if kind == TestKind::Ping {
+                    member.tests.add_ping(took_ms);
+                }
+            }
+            Credit::Tested(_, TestResult::Failed) => member.tests.failed += 1,
+            Credit::Tested(_, TestResult::Disputed) => member.tests.disputed += 1,
+            Credit::DisputedAsTester => member.tests.disputed_as_tester += 1,
+        }
+    }
+}
+
 impl FigureCounter {
     /// Starts from the figures of the last seal, whose block is of `round`.
     pub(crate) fn new(last: &Figures, round: Round) -> FigureCounter {
@@ -100,41 +128,50 @@ impl FigureCounter {
         weight_of: impl Fn(&Address) -> u64,
         members: impl Iterator<Item = Address>,
     ) -> Figures {
-        let mut counter = self.clone();
-        counter.end_round(network, weight_of);
-
+        let mut credits = self.credits_of_round(network, weight_of);
+        credits.sort_unstable_by_key(|(address, _)| *address);
         let mut addresses: Vec<Address> = members.collect();
         addresses.sort_unstable();
-        let members = addresses.into_iter().map(|address| counter.counted(address)).collect();
-        Figures { rounds: counter.rounds_counted, members }
+
+        let mut members = Vec::with_capacity(addresses.len());
+        for address in addresses {
+            let mut figures = self.counted(address);
+            let first = credits.partition_point(|(member, _)| *member < address);
+            for (_, credit) in credits[first..].iter().take_while(|(member, _)| *member == address)
+            {
+                credit.add_to(&mut figures);
+            }
+            members.push(figures);
+        }
+        Figures { rounds: self.rounds_counted, members }
     }
 
     fn end_round(&mut self, network: &Network, weight_of: impl Fn(&Address) -> u64) {
-        for key in std::mem::take(&mut self.active_this_round) {
-            let address = network.address_of(&key);
-            let weight = weight_of(&address);
-            let member = self.member(address);
-            member.rounds += 1;
-            member.shares += weight;
+        for (address, credit) in self.credits_of_round(network, weight_of) {
+            credit.add_to(self.member(address));
         }
+        self.active_this_round.clear();
+        self.test_reports = None;
+    }
 
-        let Some(reports) = self.test_reports.take() else { return };
-        for (test, result) in reports.results() {
-            let tested = &mut self.member(test.tested).tests;
-            match result {
-                TestResult::Passed { took_ms } => {
-                    tested.passed += 1;
-                    if test.kind == TestKind::Ping {
-                        tested.add_ping(took_ms);
-                    }
-                }
-                TestResult::Failed => tested.failed += 1,
-                TestResult::Disputed => {
-                    tested.disputed += 1;
-                    self.member(test.tester).tests.disputed_as_tester += 1;
-                }
+    /// What the end of the current round adds to the figures, and to whose.
+    fn credits_of_round(
+        &self,
+        network: &Network,
+        weight_of: impl Fn(&Address) -> u64,
+    ) -> Vec<(Address, Credit)> {
+        let mut credits = Vec::new();
+        for key in &self.active_this_round {
+            let address = network.address_of(key);
+            credits.push((address, Credit::Heard { weight: weight_of(&address) }));
+        }
+        for (test, result) in self.test_reports.iter().flat_map(RoundTestReports::results) {
+            credits.push((test.tested, Credit::Tested(test.kind, result)));
+            if result == TestResult::Disputed {
+                credits.push((test.tester, Credit::DisputedAsTester));
             }
         }
+        credits
     }
 
     fn counted(&self, address: Address) -> MemberFigures {
