@@ -59,8 +59,9 @@ pub(crate) struct VoterVotes {
     /// The voter's newest vote, if that is of the view before the current one. Invariant: this is
     /// `None` if `current` or `future` has a vote.
     previous: Option<Box<(Step, SignedValue)>>,
-    /// The voter's latest commit for a block in any view other than `current` and `future`.
-    pub last_commit: Option<(u32, Hash, Signature)>,
+    /// The voter's latest commit for a block in any view other than `current` and `future`. It
+    /// has a box, too, since most instances end in their first view.
+    last_commit: Option<Box<(u32, Hash, Signature)>>,
     /// The highest view in which the voter is known to have signed. It never decreases.
     pub highest_view: Option<u32>,
 }
@@ -116,6 +117,11 @@ impl IndexedVote {
 }
 
 impl VoterVotes {
+    /// The view, value and signature of the latest commit that is kept of another view.
+    pub(crate) fn last_commit(&self) -> Option<(u32, Hash, Signature)> {
+        self.last_commit.as_deref().copied()
+    }
+
     /// The stored vote of this voter for a view and step. `present` is the view that we are in.
     pub(crate) fn stored_vote(
         &self,
@@ -132,7 +138,7 @@ impl VoterVotes {
             return votes.get(step);
         }
         if step == Step::Commit
-            && let Some((commit_view, value, signature)) = self.last_commit
+            && let Some((commit_view, value, signature)) = self.last_commit()
             && commit_view == view
         {
             return Some((Some(value), signature));
@@ -179,7 +185,7 @@ impl VoterVotes {
             previous = Some((view, step));
         }
         // The last commit may be the very vote that we have just visited.
-        if let Some((view, value, signature)) = self.last_commit
+        if let Some((view, value, signature)) = self.last_commit()
             && previous != Some((view, Step::Commit))
         {
             visit(IndexedVote { view, step: Step::Commit, value: Some(value), voter, signature });
@@ -254,7 +260,7 @@ impl VoterVotes {
         };
         let is_last_commit = step == Step::Commit
             && value.is_some()
-            && self.last_commit.is_none_or(|(last, ..)| last < view);
+            && self.last_commit().is_none_or(|(last, ..)| last < view);
         is_kept || is_last_commit || self.highest_view < Some(view)
     }
 
@@ -270,8 +276,10 @@ impl VoterVotes {
         }
 
         let votes_before = std::mem::take(&mut self.current);
-        let commit_of_view = self.last_commit.take_if(|(commit_view, ..)| *commit_view == view);
-        if let Some((_, value, signature)) = commit_of_view {
+        if let Some((commit_view, value, signature)) = self.last_commit()
+            && commit_view == view
+        {
+            self.last_commit = None;
             self.store_current(Step::Commit, (Some(value), signature));
         }
         if let Some(before) = before {
@@ -291,10 +299,10 @@ impl VoterVotes {
     /// block and later than the one kept so far.
     fn update_last_commit(&mut self, view: u32, commit: Option<SignedValue>) -> bool {
         let Some((Some(value), signature)) = commit else { return false };
-        if self.last_commit.is_some_and(|(last, ..)| last >= view) {
+        if self.last_commit().is_some_and(|(last, ..)| last >= view) {
             return false;
         }
-        self.last_commit = Some((view, value, signature));
+        self.last_commit = Some(Box::new((view, value, signature)));
         true
     }
 }

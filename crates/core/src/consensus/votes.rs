@@ -145,13 +145,13 @@ impl Votes {
             // `last_commit` can change in two ways. This vote is a commit that takes its place. Or
             // this vote is of a later view than any before, and the commit of the view that was the
             // latest until now moves there. Either way the weight has to follow.
-            let before = of_voter.last_commit;
+            let before = of_voter.last_commit();
             let kept = of_voter.store_other_view(self.view, vote.view, vote.step, signed);
-            if of_voter.last_commit != before {
+            if of_voter.last_commit() != before {
                 if let Some((view, value, _)) = before {
                     subtract_weight(&mut self.commit_weights_by_view, (view, value), weight);
                 }
-                if let Some((view, value, _)) = of_voter.last_commit {
+                if let Some((view, value, _)) = of_voter.last_commit() {
                     *self.commit_weights_by_view.entry((view, value)).or_default() += weight;
                 }
             }
@@ -349,7 +349,7 @@ impl Votes {
                     *self.commit_weights_by_view.entry((view, value)).or_default() += weight;
                 }
             }
-            if let Some((commit_view, value, _)) = of_voter.last_commit {
+            if let Some((commit_view, value, _)) = of_voter.last_commit() {
                 *self.commit_weights_by_view.entry((commit_view, value)).or_default() += weight;
             }
         }
