@@ -24,7 +24,7 @@ use crate::types::hash::{Hash, Hasher, hash};
 pub(super) const BATCH_MAX: usize = 64;
 /// The most keys whose points are remembered: the keys of the largest registry, and of some
 /// strangers. Members sign in turns, so a smaller cache would nearly always miss. Each point takes
-/// 300 bytes.
+/// 220 bytes.
 const KEY_POINTS_MAX: usize = 4_096 + 1_024;
 
 /// A number of 256 bits, with its high half first.
@@ -44,7 +44,10 @@ const SMALL_ORDER_YS: [Wide; 5] = [
 /// Checks batches. It remembers the points of keys, since decoding them is a fifth of the work.
 #[derive(Default)]
 pub(super) struct BatchChecker {
-    key_points: BTreeMap<PublicKey, EdwardsPoint>,
+    /// The points are apart from their keys, since a tree leaves a third of its room empty.
+    key_points: Vec<EdwardsPoint>,
+    /// For each key, the position of its point in `key_points`.
+    point_positions: BTreeMap<PublicKey, usize>,
 }
 
 /// The terms of one signature's equation.
@@ -101,14 +104,16 @@ impl BatchChecker {
     }
 
     fn key_point(&mut self, key: &PublicKey) -> Option<EdwardsPoint> {
-        if let Some(point) = self.key_points.get(key) {
-            return Some(*point);
+        if let Some(position) = self.point_positions.get(key) {
+            return Some(self.key_points[*position]);
         }
         let point = decode_point(&key.0)?;
         if self.key_points.len() >= KEY_POINTS_MAX {
             self.key_points.clear();
+            self.point_positions.clear();
         }
-        self.key_points.insert(*key, point);
+        self.point_positions.insert(*key, self.key_points.len());
+        self.key_points.push(point);
         Some(point)
     }
 }

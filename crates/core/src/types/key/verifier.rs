@@ -208,6 +208,10 @@ impl Verifier {
         let mut state = self.0.borrow_mut();
         let is_new = state.verified_cache.insert(cache_key);
         if is_new {
+            // A full queue needs one more place for a moment, for which it would double its size.
+            if state.eviction_order.len() == state.cache_capacity {
+                state.eviction_order.reserve_exact(1);
+            }
             state.eviction_order.push_back(cache_key);
             if state.eviction_order.len() > state.cache_capacity {
                 let oldest = state.eviction_order.pop_front().expect("it is not empty");

@@ -135,3 +135,15 @@ fn keys_of_a_full_registry_are_decoded_once() {
     keys.filter_map(|key| checker.key_point(&key)).take(REGISTRY_MAX).for_each(drop);
     assert_eq!(checker.key_points.len(), REGISTRY_MAX);
 }
+
+#[test]
+fn key_keeps_its_point_when_the_cache_starts_over() {
+    let mut checker = BatchChecker::default();
+    let keys = (0_u32..).map(|number| PublicKey(hash("key", &[&number.to_be_bytes()]).0));
+    let valid = keys.filter(|key| checker.key_point(key).is_some());
+    let keys: Vec<PublicKey> = valid.take(KEY_POINTS_MAX + 2).collect();
+    assert_eq!(checker.key_points.len(), 2);
+    for key in keys.iter().rev().take(4).chain(&keys[..2]) {
+        assert_eq!(checker.key_point(key), decode_point(&key.0));
+    }
+}
