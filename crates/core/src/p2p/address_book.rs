@@ -48,7 +48,8 @@ const HINTED_HOSTS_MAX: usize = 4;
 pub struct AddressBook {
     /// The endpoints of founders in the network file.
     founders: BTreeMap<PublicKey, Endpoint>,
-    entries: BTreeMap<PublicKey, Entry>,
+    /// In boxes, since a tree leaves a third of its room empty.
+    entries: BTreeMap<PublicKey, Box<Entry>>,
     /// The keys of `founders` and `entries`, by their chain addresses. This saves hashing a key for
     /// each lookup.
     keys: BTreeMap<Address, PublicKey>,
@@ -82,10 +83,11 @@ impl Entry {
 impl AddressBook {
     /// Reads the records from the database.
     pub fn open(network: &Network, db: &dyn DbView) -> AddressBook {
-        let entries: BTreeMap<PublicKey, Entry> = tables::entries(db, Table::Endpoints, Vec::new())
-            .filter_map(|(_, value)| tables::parse::<Entry>(&value))
-            .map(|entry| (entry.record.key, entry))
-            .collect();
+        let entries: BTreeMap<PublicKey, Box<Entry>> =
+            tables::entries(db, Table::Endpoints, Vec::new())
+                .filter_map(|(_, value)| tables::parse::<Entry>(&value))
+                .map(|entry| (entry.record.key, Box::new(entry)))
+                .collect();
         let founders: BTreeMap<PublicKey, Endpoint> = network
             .founders
             .iter()
@@ -119,7 +121,7 @@ impl AddressBook {
             }
         }
         target.trusted.extend(founder);
-        target.trusted.extend(self.entries.get(&key).into_iter().flat_map(Entry::proven_endpoints));
+        target.trusted.extend(self.proven_endpoints_of(&key));
         target
     }
 
@@ -320,6 +322,10 @@ impl AddressBook {
         }
     }
 
+    fn proven_endpoints_of(&self, key: &PublicKey) -> impl Iterator<Item = Endpoint> {
+        self.entries.get(key).into_iter().flat_map(|entry| entry.proven_endpoints())
+    }
+
     fn record_signed_at(&self, key: &PublicKey) -> Timestamp {
         self.entries.get(key).map_or(Timestamp(0), |entry| entry.record.signed_at)
     }
@@ -334,11 +340,11 @@ impl AddressBook {
         let key = record.key;
         // With another port, an address has to be proven again: by now it may belong to somebody
         // else.
-        let proven = self.entries.get(&key).into_iter().flat_map(Entry::proven_endpoints);
+        let proven = self.proven_endpoints_of(&key);
         let unchanged = proven.filter(|endpoint| record.hosts.contains(&HostPort::Ip(*endpoint)));
         let entry = Entry { met_at: unchanged.map(|endpoint| endpoint.ip).collect(), record };
         ctx.db.put(Table::Endpoints, key.0.to_vec(), &entry);
-        self.entries.insert(key, entry);
+        self.entries.insert(key, Box::new(entry));
         let address = network.address_of(&key);
         self.hints.remove(&address);
         self.keys.insert(address, key);
@@ -350,9 +356,9 @@ impl AddressBook {
 /// For each bucket, the first four bytes of a hash of its keys and dates. The hosts are left out: a
 /// member could sign two records for one date, and those who hold different ones would ask each
 /// other for ever.
-fn compute_bucket_digests(entries: &BTreeMap<PublicKey, Entry>) -> [u32; BUCKETS] {
+fn compute_bucket_digests(entries: &BTreeMap<PublicKey, Box<Entry>>) -> [u32; BUCKETS] {
     let mut buckets: [Vec<u8>; BUCKETS] = Default::default();
-    for Entry { record, .. } in entries.values() {
+    for record in entries.values().map(|entry| &entry.record) {
         buckets[record.bucket()]
             .extend(record.key.0.iter().chain(&record.signed_at.0.to_be_bytes()));
     }
