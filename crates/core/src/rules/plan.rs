@@ -28,8 +28,9 @@ use crate::types::point::SealRef;
 
 /// The most plans in the cache: enough for the rounds around now, and for blocks being fetched.
 const CACHED_PLANS_MAX: usize = 16;
-/// The most addresses in the cache: those of a full registry, and some more. They take 500 KiB.
-const CACHED_ADDRESSES_MAX: usize = 5_120;
+/// The most addresses in the cache: enough for the members that write often. Among thousands each
+/// sends a message or two in a round, and its address costs little beside the signature's check.
+const CACHED_ADDRESSES_MAX: usize = 512;
 
 /// The jurors and the tests of a round.
 #[derive(Debug, Clone, PartialEq, Eq)]
