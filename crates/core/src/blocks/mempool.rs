@@ -199,7 +199,7 @@ impl Mempool {
             return Err(Refusal::InChain);
         }
 
-        let bytes = codec::encode(tx).len();
+        let bytes = codec::encoded_len(tx);
         // Only waiting messages of this group or a more important one count. All others can be
         // evicted to make room.
         let (count, waiting_bytes) = self.waiting_size(priority_of(tx));
@@ -240,7 +240,7 @@ impl Mempool {
             }
             if is_current {
                 let in_chain = true;
-                self.insert(body.ids()[at], tx.clone(), codec::encode(tx).len(), in_chain);
+                self.insert(body.ids()[at], tx.clone(), codec::encoded_len(tx), in_chain);
                 self.make_room();
             }
         }
@@ -254,7 +254,7 @@ impl Mempool {
             }
             if tx.round >= self.expired_before && !self.contains_key(&tx.key()) {
                 let in_chain = false;
-                self.insert(*id, tx.clone(), codec::encode(tx).len(), in_chain);
+                self.insert(*id, tx.clone(), codec::encoded_len(tx), in_chain);
                 self.make_room();
             }
         }

@@ -262,7 +262,7 @@ impl Relay {
     /// did not keep the one in the block, half of them would have to fetch the whole block each
     /// time, and meanwhile the next juror forges on the block before.
     pub(crate) fn keep_for_pending_blocks(&mut self, id: TxId, tx: &Tx) {
-        let bytes = codec::encode(tx).len();
+        let bytes = codec::encoded_len(tx);
         if bytes > TX_BYTES_MAX + LONG_CONTENT_MAX {
             return;
         }

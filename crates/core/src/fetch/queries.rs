@@ -135,7 +135,7 @@ impl Chain {
             && bytes < HEADERS_BYTES_MAX
         {
             let header = self.store().header_at(&self.main_at(height, db)?, db)?;
-            bytes += codec::encode(&*header).len();
+            bytes += codec::encoded_len(&*header);
             headers.push((*header).clone());
             height = height.next();
         }

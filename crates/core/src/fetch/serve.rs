@@ -38,7 +38,7 @@ pub(crate) fn send_seals(ctx: &mut EventContext, peer: PeerId, request: u32, aft
         }
 
         strip_unchanged_member_lists(&ctx.db, &mut stored.seal);
-        bytes += codec::encode(&stored.seal).len();
+        bytes += codec::encoded_len(&stored.seal);
         if bytes > SEALS_BYTES_MAX {
             break;
         }
@@ -122,7 +122,7 @@ pub(crate) fn bodies(db: &dyn DbView, request: u32, points: &[Point]) -> PeerMes
     let mut bytes = 0;
     for point in points {
         let Some(body) = tables::body(db, point) else { break };
-        let length = codec::encode(&body).len();
+        let length = codec::encoded_len(&body);
         // This body is invalid but not yet validated, and might overflow the frame.
         if length > BODY_BYTES_MAX {
             break;

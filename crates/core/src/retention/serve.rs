@@ -50,7 +50,7 @@ impl HistoryServer<'_> {
                 self.read_page(from, until, size, all)?
             }
         };
-        (codec::encode(&answer).len() + size_of::<u64>() <= BODIES_BYTES_MAX).then_some(answer)
+        (codec::encoded_len(&answer) + size_of::<u64>() <= BODIES_BYTES_MAX).then_some(answer)
     }
 
     /// Reads one page of the blocks from `next_height` to `until`: `all` of them, or those with
@@ -82,7 +82,7 @@ impl HistoryServer<'_> {
                 block.path = Some(history::inclusion(db, point.height, size)?.path);
             }
 
-            bytes += codec::encode(&block).len();
+            bytes += codec::encoded_len(&block);
             if is_wanted {
                 blocks.push(block);
             }

@@ -554,7 +554,7 @@ impl Rules<'_> {
 
             // A message that does not fit stays in the mempool. So does a record that is out of
             // order or over its quota.
-            let bytes = codec::encode(&candidate.tx).len();
+            let bytes = codec::encoded_len(&candidate.tx);
             if bytes > bytes_left {
                 continue;
             }
@@ -587,5 +587,5 @@ impl Rules<'_> {
 
 /// Whether these messages fit into one block, whatever its chain and its parameters.
 pub fn check_size(messages: &[Tx]) -> Result<(), Refusal> {
-    if codec::encode(&messages).len() <= BODY_BYTES_MAX { Ok(()) } else { Err(Refusal::TooMany) }
+    if codec::encoded_len(&messages) <= BODY_BYTES_MAX { Ok(()) } else { Err(Refusal::TooMany) }
 }

@@ -96,7 +96,7 @@ pub(crate) fn record_number(message: &Tx) -> Option<u64> {
 
 /// The bytes that a record takes from its writer's quota: the whole signed message.
 fn encoded_len(message: &Tx) -> u64 {
-    codec::encode(message).len() as u64
+    codec::encoded_len(message) as u64
 }
 
 /// Subtracts from a member's count, and removes the entry when it reaches zero.

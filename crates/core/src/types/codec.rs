@@ -45,6 +45,11 @@ pub(crate) fn encode_with_prefix<T: Serialize>(head: &[u8], value: &T) -> Vec<u8
     postcard::serialize_with_flavor(value, bytes).expect("plain values in memory always encode")
 }
 
+/// How many canonical bytes a value has. They are counted, and not kept.
+pub(crate) fn encoded_len<T: Serialize>(value: &T) -> usize {
+    postcard::serialized_size(value).expect("plain values in memory always encode")
+}
+
 /// The tagged hash of a value's canonical bytes. They are never in memory all at once.
 pub(crate) fn hash_encoded<T: Serialize>(tag: &str, value: &T) -> Hash {
     let bytes =

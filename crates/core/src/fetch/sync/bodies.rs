@@ -196,7 +196,7 @@ impl Sync {
         }
 
         let is_complete = bodies.len() >= request.points.len()
-            || codec::encode(&bodies).len() >= ANSWER_BYTES_MAX / 2;
+            || codec::encoded_len(&bodies) >= ANSWER_BYTES_MAX / 2;
         if !is_complete {
             // There was room for more in the answer, so the peer does not have the rest.
             self.note_missing_bodies(ctx.now.mono, from, request.purpose);

@@ -381,7 +381,7 @@ impl Certificates {
         let last_index = seals.last().map(|seal| seal.certificate.checkpoint.index);
         let is_complete = last_index >= request.announced_seal_index
             || seals.len() == SEALS_MAX
-            || codec::encode(&seals).len() > SEALS_BYTES_MAX / 2;
+            || codec::encoded_len(&seals) > SEALS_BYTES_MAX / 2;
         let response_time_ms = ctx.now.mono.since(request.sent);
         self.fetch.page = Some(SealPage {
             from,

@@ -137,7 +137,7 @@ impl Blocks {
         let voters = self.certificates.electorate();
         let mut may_use_relays = false;
         if peers.masternodes().any(|peer| peer.relayed.is_some()) {
-            let bytes = codec::encode(&records).len();
+            let bytes = codec::encoded_len(&records);
             may_use_relays = self.relay.spend_relayed_push_budget(ctx.now.mono, bytes);
         }
 
@@ -156,7 +156,7 @@ impl Blocks {
         let mut frame = Vec::new();
         let mut frame_bytes = 0;
         for tx in records {
-            let bytes = codec::encode(&tx).len();
+            let bytes = codec::encoded_len(&tx);
             if frame.len() == PUSHED_RECORDS_MAX || frame_bytes + bytes > PUSHED_BYTES_MAX {
                 ctx.out.broadcast(to.clone(), PeerMessage::Records(take(&mut frame)));
                 frame_bytes = 0;
