@@ -183,6 +183,7 @@ impl Engine {
         let node = open_node(&parts, &verifier, now, seed, &mut recorder)?;
 
         let last_record = LastRecordFile::beside(parts.guard.path());
+        let trace = MessageTrace::new(parts.network.source);
         let mut inputs = InputQueue::default();
         inputs.start_over(last_record.number());
         Ok(Engine {
@@ -196,7 +197,7 @@ impl Engine {
             log_throttle: LogThrottle::default(),
             disk_monitor: DiskMonitor::default(),
             recorder,
-            trace: MessageTrace::default(),
+            trace,
             last_backup_facts: None,
             last_network: None,
             has_found_damage: Cell::new(false),

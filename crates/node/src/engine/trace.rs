@@ -5,16 +5,20 @@ use std::collections::{BTreeMap, VecDeque};
 use hypernode_core::contract::note::Note;
 use hypernode_core::types::clock::{Height, Timestamp};
 use hypernode_core::types::hash::TxId;
+use hypernode_core::types::network::Source;
 
 use crate::api_types::{MessageStage, TraceStep};
 
 /// How many recent messages, and how many seals, the trace keeps. That takes about a MiB.
 const TRACED_MESSAGES_MAX: usize = 2_048;
+/// The same on a coin's network, where boards are small and nearly all messages are heartbeats.
+const TRACED_ON_A_COIN_MAX: usize = 256;
 const STEPS_PER_MESSAGE_MAX: usize = 12;
 
 /// The history of recent messages, from acceptance to seal.
-#[derive(Default)]
 pub(crate) struct MessageTrace {
+    /// The most messages, and the most seals, that are kept.
+    capacity: usize,
     steps: BTreeMap<TxId, Vec<TraceStep>>,
     /// The eviction order, oldest first. Invariant: it holds each key of `steps` exactly once.
     eviction_order: VecDeque<TxId>,
@@ -30,6 +34,20 @@ struct SealedRise {
 }
 
 impl MessageTrace {
+    pub(crate) fn new(source: Source) -> MessageTrace {
+        let capacity = match source {
+            Source::Members => TRACED_MESSAGES_MAX,
+            Source::Ledger => TRACED_ON_A_COIN_MAX,
+        };
+        MessageTrace {
+            capacity,
+            steps: BTreeMap::new(),
+            eviction_order: VecDeque::new(),
+            sealed_height_changes: VecDeque::new(),
+            sealed_height: None,
+        }
+    }
+
     /// Records a note of the core, if it says that messages were accepted or moved.
     pub(crate) fn record_note(&mut self, at: Timestamp, note: &Note) {
         if let Note::MessageAccepted { id } = note {
@@ -56,7 +74,7 @@ impl MessageTrace {
         if let Some(before) = before
             && before < height
         {
-            if self.sealed_height_changes.len() == TRACED_MESSAGES_MAX {
+            if self.sealed_height_changes.len() == self.capacity {
                 self.sealed_height_changes.pop_front();
             }
             self.sealed_height_changes.push_back(SealedRise { at, from: before, to: height });
@@ -94,7 +112,7 @@ impl MessageTrace {
         if steps.len() > STEPS_PER_MESSAGE_MAX {
             steps.remove(0);
         }
-        if self.eviction_order.len() > TRACED_MESSAGES_MAX
+        if self.eviction_order.len() > self.capacity
             && let Some(oldest) = self.eviction_order.pop_front()
         {
             self.steps.remove(&oldest);
@@ -112,7 +130,7 @@ mod tests {
 
     #[test]
     fn message_is_sealed_only_with_the_block_that_has_it_last_and_old_ones_are_forgotten() {
-        let (mut trace, id) = (MessageTrace::default(), TxId(Hash::default()));
+        let (mut trace, id) = (MessageTrace::new(Source::Members), TxId(Hash::default()));
         let moved = |height, is_undone| {
             let point = Point { height: Height(height), hash: BlockHash(Hash::default()) };
             Note::MessagesMoved { point, ids: vec![id], is_undone }
