@@ -6,7 +6,8 @@ usage.py      what the node has used in that round, and what that makes in an ho
 history.py    catching up, and a start on a long chain
 meters.py     CPU time, wake-ups and private memory of a process
 programs.py   builds the programs and the script, and knows how the last release differs
-aims.py       the figures of `benches/lightness`, their aims, and their table
+parts.py      what `benches/lightness` runs, and the aims
+aims.py       ranks its figures, and prints their table
 """
 
 import sys

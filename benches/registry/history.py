@@ -4,6 +4,7 @@ The chain stands still meanwhile, so all programs find the same blocks. They tak
 """
 
 import argparse
+import json
 import os
 import statistics
 import time
@@ -40,6 +41,19 @@ def can_forge(status: Any) -> bool:
     may_sign = status["halt"] is None and status["sign_state"]["proven"] and status["clock"]["trusted"]
     is_tip_shared = peers["sharing_tip"] >= max(1, peers["needed"], peers["dial_list"] / 2)
     return bool(may_sign and is_tip_shared and not status["sync"]["behind"])
+
+
+def wait_until_settled(node: Any) -> None:
+    """Waits until the node counts its start as a success. Before that it may still check its database, and its next
+    start would take a kill for a sign of damage.
+    """
+    mark = Path(f"{node.socket}.mark")
+    wait("the start to succeed", START_SECONDS_MAX, lambda: not json.loads(mark.read_text())["early_deaths"], pause=0.1)
+
+
+def read_database_bytes(node: Any) -> int:
+    disk = wait("the size of the database", 60, lambda: node.request("/v1/status")["disk"])
+    return int(disk["used_bytes"])
 
 
 class History:
@@ -110,7 +124,7 @@ def catch_up(history: History, node: Any) -> dict[str, float]:
 
     # The size is asked anew, since a running node measures it only now and then.
     history.time_start(node)
-    database = wait("the size of the database", 60, lambda: node.request("/v1/status")["disk"])["used_bytes"]
+    database = read_database_bytes(node)
     node.stop()
     return {
         "CPU time, s": cpu_seconds,
@@ -131,31 +145,26 @@ def measure_starts(network: Network, options: argparse.Namespace, programs: list
     node.stop()
     os.sync()
 
-    # The first program is today's. It comes last, since a check that it leaves unfinished would delay the next start.
     columns = []
-    for program in reversed(programs):
+    for program in programs:
         node.program = program
         columns.append(time_starts(history, node))
-    return columns[::-1]
+    return columns
 
 
 def time_starts(history: History, node: Any) -> dict[str, float]:
-    # The first start reads the program from the disk, and may have to adopt what the other one has left.
+    # The first start reads the program from the disk, and is not counted.
     history.time_start(node)
-    database = wait("the size of the database", 60, lambda: node.request("/v1/status")["disk"])["used_bytes"]
+    database = read_database_bytes(node)
     node.stop()
 
-    clean = []
+    clean, killed = [], []
     for _ in range(STARTS):
         clean.append(history.time_start(node))
-        node.stop()
-
-    # A board that dies twice in a row waits for its owner, so a clean stop comes between two kills.
-    killed = []
-    for _ in range(STARTS):
-        history.time_start(node)
+        wait_until_settled(node)
         node.kill()
         killed.append(history.time_start(node))
+        wait_until_settled(node)
         node.stop()
 
     figures = {"database, MB": database / 1e6}

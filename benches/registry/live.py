@@ -92,7 +92,8 @@ class Bench:
         # The measured time begins and ends when the voting is over, just before a round begins.
         begin, slot = self.round_begins - 1, self.options.slot
         sleep_until(begin)
-        assert self.stage.ask()["seal"] == self.stalled_seal, "the stall has lasted into the next round; try longer slots"
+        seal = self.stage.ask()["seal"]
+        assert seal == self.stalled_seal, "the stall has lasted into the next round; try longer slots"
         peak_before = memory_mib(self.node.pid, "VmHWM")
         Path(f"/proc/{self.node.pid}/clear_refs").write_text("5")
 

@@ -1,5 +1,6 @@
 """Builds the programs that are measured and the script, and knows how the last release differs from today's code."""
 
+import argparse
 import json
 import os
 import shutil
@@ -13,6 +14,13 @@ from lib.commands import CACHE, REPOSITORY, run
 
 RELEASE_COMMIT = (REPOSITORY / "tests/released/commit").read_text().strip()
 COINS_BUILD = ["--release", "--no-default-features", "--bin=hypernode"]
+
+HOUR_MS = 3_600_000
+# How often a board without news visits each of three readers. No constant of the node says so: it follows from two
+# rules (docs/protocol/25-readers.md). Today's board makes five visits an hour, or six on a coin with slow blocks.
+VISITS_PER_HOUR, RELEASED_VISITS_PER_HOUR = 5 / 3, 4
+# After this time, a visit also renews the board's request to its watchers (docs/protocol/15-presence.md).
+RENEWAL_MS, RELEASED_RENEWAL_MS = 16 * 60_000, 45 * 60_000
 
 
 def build(directory: Path, name: str, options: list[str], variables: dict[str, str] | None = None) -> Path:
@@ -66,6 +74,25 @@ def read_light_script(program: Path) -> str:
     return read_released_file(LIGHT) if is_last_release(program) else str((REPOSITORY / LIGHT).read_text())
 
 
-def visit_pause_ms(program: Path) -> int:
-    """The time between two visits to a reader, of a board that runs this program and has no news."""
-    return 15 * 60_000
+def visit_pace(program: Path, visits_per_hour: float) -> dict[str, int]:
+    """How boards that run this program visit a reader, for the script. `visits_per_hour` is for today's code."""
+    if is_last_release(program):
+        return {"pause_ms": HOUR_MS // RELEASED_VISITS_PER_HOUR, "renewal_ms": RELEASED_RENEWAL_MS}
+    return {"pause_ms": round(HOUR_MS / visits_per_hour), "renewal_ms": RENEWAL_MS}
+
+
+def parse_visits_per_hour(text: str) -> float:
+    visits = float(text)
+    if not 1 <= visits <= 60:
+        raise argparse.ArgumentTypeError("a board visits each reader 1 to 60 times an hour")
+    return visits
+
+
+def add_visits_option(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--visits-per-hour",
+        type=parse_visits_per_hour,
+        default=VISITS_PER_HOUR,
+        metavar="COUNT",
+        help=f"how often a board visits each reader, unless it runs the last release ({VISITS_PER_HOUR:.3g})",
+    )

@@ -12,7 +12,7 @@ from lib.boards import Network
 from lib.cluster import HTTP_PORT, Cluster
 from lib.commands import run
 
-from .programs import visit_pause_ms
+from .programs import visit_pace
 
 NODE_IP, SCRIPTED_IPS = "12.0.0.1", "32.0.0.0/4"
 # If other work on the machine delayed the votes, the node would repeat them.
@@ -52,7 +52,7 @@ class Stage:
             "lead_seconds": min(lead_seconds, options.slots * options.slot),
             "first_live_round": options.rounds,
             "is_history_only": is_history_only,
-            "visit_pause_ms": visit_pause_ms(self.nodes[0].program),
+            "visit_pace": visit_pace(self.nodes[0].program, options.visits_per_hour),
         }
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
         self.script = self.network.spawn_here("script", os.environ["SCRIPTED_MEMBERS"], json.dumps(asked), **pipes)

@@ -4,6 +4,7 @@
 use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::seal::Vote;
+use serde::Deserialize;
 
 /// The node dials half of its peers, and the other half dials the node.
 pub const PEERS: u64 = 16;
@@ -12,8 +13,6 @@ pub const PEERS_OF_CLOSED_BOARD: u64 = 4;
 /// With nine of ten ports closed, an open one has this many such boards as further peers. Together
 /// they take as much from it as nine whole boards would.
 pub const CLOSED_PEERS: u64 = 9 * PEERS_OF_CLOSED_BOARD;
-/// A board renews its request to its watchers with the first visit after this time.
-const RENEWAL_MS: u64 = 45 * 60_000;
 const HOUR_MS: u64 = 3_600_000;
 const READERS: u64 = 3;
 pub const IDS_PER_WANT_MAX: usize = 32;
@@ -26,23 +25,26 @@ const VOTE_FANOUT: u64 = 3;
 const REQUESTS_PER_STEP: u64 = 16;
 
 /// How often boards visit a reader, on a network with rounds of an hour.
+#[derive(Clone, Copy, Deserialize)]
 pub struct VisitPace {
-    /// The time between two visits of one board.
-    pub pause_ms: u64,
+    /// The mean time between two visits of one board.
+    pause_ms: u64,
+    /// A board renews its request to its watchers with the first visit after this time.
+    renewal_ms: u64,
 }
 
 impl VisitPace {
     /// The time between two visits of any boards.
-    pub fn interval_ms(&self, members: usize) -> u64 {
+    pub fn interval_ms(self, members: usize) -> u64 {
         self.pause_ms / members as u64
     }
 
-    pub fn visits_per_renewal(&self) -> u64 {
-        RENEWAL_MS.div_ceil(self.pause_ms)
+    pub fn visits_per_renewal(self) -> u64 {
+        self.renewal_ms.div_ceil(self.pause_ms)
     }
 
     /// In one visit of a round, a board takes a changed registry from one of the readers.
-    pub fn visits_per_registry(&self) -> u64 {
+    pub fn visits_per_registry(self) -> u64 {
         (READERS * HOUR_MS).div_ceil(self.pause_ms)
     }
 }

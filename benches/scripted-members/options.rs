@@ -7,6 +7,7 @@ use hypernode_core::types::clock::Round;
 use serde::Deserialize;
 
 use crate::coin::Role;
+use crate::gossip::VisitPace;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -28,6 +29,5 @@ pub struct Options {
     pub first_live_round: Round,
     /// Whether the chain ends before that round, so that each program finds the same blocks.
     pub is_history_only: bool,
-    /// The time between two visits of one board to a reader.
-    pub visit_pause_ms: u64,
+    pub visit_pace: VisitPace,
 }

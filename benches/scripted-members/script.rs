@@ -108,7 +108,7 @@ impl Script {
             dial_due: Timestamp(0),
             traffic: Traffic::default(),
             visitors: Vec::new(),
-            visit_pace: VisitPace { pause_ms: options.visit_pause_ms },
+            visit_pace: options.visit_pace,
             visit_due: Timestamp(0),
             visit_traffic: Traffic::default(),
             seen: Seen::default(),
