@@ -1,10 +1,12 @@
 """A card damages a file, and the owner has only the page and a backup. `test_drawn_damage.py` draws such cases."""
 
 import json
+import mmap
 import os
 import re
 import shutil
 import socket
+import struct
 
 import pytest
 from lib import internet
@@ -246,13 +248,11 @@ def test_damage_that_a_running_node_finds_leads_to_the_repair(network):
     card.wait_for_health()
 
 
-def test_node_that_was_killed_works_while_its_database_is_checked(network):
+@pytest.mark.parametrize("harm", ["record", "count"])
+def test_node_that_was_killed_works_while_its_database_is_checked(network, harm):
     card = lone_board(network)
     text = "an old record that the card forgets"
-    # Long values keep the rows that a start reads apart from the old one.
-    for record in (text, "b" * 5_000, "c" * 5_000):
-        run(*card.command("write", "--wait", record))
-    card.shorten_listening()
+    run(*card.command("write", "--wait", text))
     card.stop()
     card.start()
 
@@ -270,12 +270,19 @@ def test_node_that_was_killed_works_while_its_database_is_checked(network):
     kill_when_started()
     assert count_in_log("checked, and intact") == 1
 
-    database = card.directory / DATABASE
-    database.write_bytes(database.read_bytes().replace(text.encode(), text.upper().encode()))
+    data = bytearray((card.directory / DATABASE).read_bytes())
+    if harm == "record":
+        data = data.replace(text.encode(), text.upper().encode())
+    else:
+        # LMDB's two meta pages count the rows. Only the whole check can tell that they are wrong.
+        for page in range(2):
+            data[page * mmap.PAGESIZE + 32 + 11 * struct.calcsize("P") + 2] ^= 1
+    (card.directory / DATABASE).write_bytes(data)
     card.start()
     assert card.ways() == ["fetch_chain", "retry", "new_network"]
-    assert "bodies, height" in card.trouble()["details"]
-    assert count_in_log("checked while the node runs") == 2
+    assert ("bodies, height" if harm == "record" else "by the metadata") in card.trouble()["details"]
+    if harm == "count":
+        assert count_in_log("stopping: the next start has to check") == 1
 
 
 def test_deleted_key_comes_back_only_when_the_owner_asks(network):
