@@ -16,7 +16,7 @@
 //! in order, whether they are appended or persisted.
 //!
 //! Reads go through a memory map: a disk that fails under a read ends the process (SIGBUS), and
-//! whoever supervises it starts it again. That start uses [`Store::open_unchecked`], since the crash
+//! whoever supervises it starts it again. That start uses `Store::open_unchecked`, since the crash
 //! may have come from damage. Nothing here decides what to store: the core does.
 //!
 //! LMDB has some limits that matter here:

@@ -43,7 +43,7 @@ pub(super) struct BackgroundCheck {
 
 impl Store {
     /// Begins the check that [`Store::open_unchecked`] has asked for, or looks for its result. It
-    /// never waits. After a failure, close the store and check it with [`inspect`](super::inspect).
+    /// never waits. After a failure, close the store and check it with `inspect`.
     pub(crate) fn poll_check(&mut self) -> CheckState {
         match self.advance_check() {
             Ok(()) if self.access_check.is_some() => CheckState::Running,

@@ -1,6 +1,6 @@
 //! Measures and checks a database by reading its file directly, without LMDB.
 //!
-//! For [`inspect`] the node must be stopped, because otherwise pages would change while they are
+//! For `inspect` the node must be stopped, because otherwise pages would change while they are
 //! read. What the journal holds is checked and counted as if it had been taken in.
 
 use std::collections::BTreeMap;
