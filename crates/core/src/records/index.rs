@@ -22,8 +22,8 @@ const MESSAGES_PER_STEP_MAX: usize = 1_000;
 /// The pause between two steps. It leaves most of the time to other work.
 const PAUSE_BETWEEN_STEPS_MS: u64 = 50;
 /// Progress over blocks without records is stored only every this many blocks, to spare the disk of
-/// an idle node.
-const SAVE_PROGRESS_EVERY_BLOCKS: u64 = 4_096;
+/// an idle node. After a start, the index and every search have to read those blocks again.
+const SAVE_PROGRESS_EVERY_BLOCKS: u64 = BLOCKS_PER_STEP_MAX;
 /// How often a search goes from the list of a topic to that of a sender and back, before it offers
 /// a block that is in only one.
 const INTERSECTION_STEPS_MAX: usize = 16;
@@ -375,6 +375,13 @@ mod tests {
         assert_eq!(downwards(&index, &node.disk, 100), [2]);
         let above = [1, 2, 3, 259, 300].map(|from| index.at_or_above(&node.disk, Height(from)).0);
         assert_eq!(above, [2, 2, 100, 260, 300]);
+    }
+
+    #[test]
+    fn long_run_of_blocks_without_records_is_not_read_again_after_a_restart() {
+        let mut node = chain(BLOCKS_PER_STEP_MAX + 3, &[]);
+        step(&mut node);
+        assert_eq!(RecordIndex::open(&node.disk).due(node.chain.sealed()), None);
     }
 
     #[test]
