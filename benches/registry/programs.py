@@ -13,7 +13,7 @@ from lib.card_services import LIGHT
 from lib.commands import CACHE, REPOSITORY, run
 
 RELEASE_COMMIT = (REPOSITORY / "tests/released/commit").read_text().strip()
-COINS_BUILD = ["--release", "--no-default-features", "--bin=hypernode"]
+COINS_BUILD = ["--release", "--no-default-features", "--package=hypernode", "--bin=hypernode"]
 
 HOUR_MS = 3_600_000
 # How often a board without news visits each of three readers. No constant of the node says so: it follows from two
