@@ -10,6 +10,7 @@ from typing import NoReturn
 
 from .base.common import Failure, Json, log, printable
 from .base.network import Network
+from .base.registration import show_node
 from .coin.coins import connect
 from .coin.rpc import Rpc
 from .commands.check import PLANNED_NETWORK, CheckFailure, check
@@ -28,6 +29,8 @@ from .ledger.follow import follow
 DESCRIPTION = "Connects a hypernode network to a relative of Bitcoin, and pays its rewards there or on Bismuth."
 # EX_CONFIG of sysexits.h. It tells a service manager that a restart will not help.
 EXIT_NEEDS_OPERATOR = 78
+# The hashes by which the ledger knows a collateral and a reward address. No wallet shows them.
+LEDGER_HASH_KEYS = ("owner", "reward")
 
 
 class Parser(argparse.ArgumentParser):
@@ -121,7 +124,18 @@ def explain(given: argparse.Namespace, error: Exception) -> str | None:
     return None
 
 
+def simplify_for_holder(command: str, result: Json) -> Json:
+    """Leaves out what only scripts need."""
+    if command in ("register", "change"):
+        return {key: value for key, value in result.items() if key not in LEDGER_HASH_KEYS}
+    if command == "lock":
+        return {txid: show_node(node) for txid, node in result.items()}
+    return result
+
+
 def show(given: argparse.Namespace, result: Json) -> None:
+    if not given.json:
+        result = simplify_for_holder(given.command, result)
     values = {key: " ".join(map(str, it)) if isinstance(it, list) else it for key, it in result.items()}
     lines = (f"{key:12} {value}" for key, value in values.items() if value not in (None, ""))
     if given.json or result:

@@ -2,10 +2,12 @@
 
 import argparse
 import unittest
+from contextlib import redirect_stdout
+from io import StringIO
 from unittest.mock import patch
 
 from hypernode_wallet.base.common import Failure
-from hypernode_wallet.cli import parse_command_line, run_on_bitcoin
+from hypernode_wallet.cli import parse_command_line, run_on_bitcoin, show
 from hypernode_wallet.commands.flags import add_commands
 from model.holder import FIRST, NETWORK, SECOND, STRANGER, CoinNode, Computer
 
@@ -72,3 +74,38 @@ class Options(unittest.TestCase):
     def test_options_that_both_send_nothing_are_refused_together(self):
         with patch("sys.stderr"), self.assertRaises(SystemExit):
             parse_command_line(["leave", FIRST, "--network", "-", "--dry-run", "--psbt", "new.psbt"])
+
+
+class Nodes(unittest.TestCase):
+    def setUp(self):
+        self.pc = self.enterContext(Computer())
+        self.pc.receive(200)
+        self.first, self.second = (node.removeprefix("0.0.0.0:0:") for node in (FIRST, SECOND))
+
+    def print_result(self, *words):
+        given = parse_command_line([*words, "--network", "-"])
+        with redirect_stdout(StringIO()) as printed:
+            show(given, run_on_bitcoin(given, NETWORK, self.pc.connect()))
+        self.pc.mine()
+        return printed.getvalue()
+
+    def list_nodes(self):
+        return [str(collateral.node) for collateral in self.pc.list_registered()]
+
+    def test_bare_address_registers_changes_and_leaves(self):
+        self.print_result("register", self.first, "--temporary-lock")
+        self.assertEqual(self.list_nodes(), [FIRST])
+        self.print_result("change", "--from", self.first, self.second, "--temporary-lock")
+        self.assertEqual(self.list_nodes(), [SECOND])
+        self.print_result("leave", self.second)
+        self.assertEqual(self.list_nodes(), [])
+
+    def test_only_json_has_the_empty_endpoint_and_the_hashes(self):
+        self.assertNotRegex(self.print_result("register", FIRST, "--temporary-lock"), r"\b[0-9a-f]{56}\b")
+        self.assertNotRegex(self.print_result("change", FIRST, "--weight", "2", "--temporary-lock"), "owner")
+        self.assertRaisesRegex(Failure, f"registered {self.first} already", self.print_result, "register", FIRST)
+        for command in "holdings", "lock":
+            self.assertIn(f" {self.first}", self.print_result(command))
+            self.assertIn(FIRST, self.print_result(command, "--json"))
+
+        self.assertRegex(self.print_result("register", SECOND, "--temporary-lock", "--json"), '"owner": .*"reward": ')

@@ -35,7 +35,7 @@ class Node:
 
     @staticmethod
     def parse(network: Network, text: str) -> "Node":
-        """Reads IP:PORT:ADDRESS. The endpoint is usually 0.0.0.0:0. That, none at all and IPv6 mean the same."""
+        """Reads ADDRESS or IP:PORT:ADDRESS. The endpoint 0.0.0.0:0, none at all and IPv6 mean the same."""
         try:
             host, port, address = text.rsplit(":", 2) if ":" in text else ("", "", text)
             ip, endpoint = ip_address(host.strip("[]") or "0.0.0.0"), NO_ENDPOINT
@@ -66,6 +66,11 @@ class Node:
 
     def __str__(self) -> str:
         return f"{self.ip}:{int.from_bytes(self.endpoint[4:])}:{self.address}"
+
+
+def show_node(node: Node | str) -> str:
+    """A node for people, as its page shows it. JSON and the ledger have the endpoint even if there is none."""
+    return str(node).removeprefix("0.0.0.0:0:")
 
 
 @dataclass(frozen=True)

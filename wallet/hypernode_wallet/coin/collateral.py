@@ -10,7 +10,7 @@ from decimal import Decimal
 
 from ..base.common import Failure, Json
 from ..base.network import Network
-from ..base.registration import WEIGHT_MAX, Node, find_registration, output_script
+from ..base.registration import WEIGHT_MAX, Node, find_registration, output_script, show_node
 from .rpc import RPC_INVALID_ADDRESS_OR_KEY, Rpc, RpcFailure, Unavailable
 from .wallet import CoinId, coins_spent_by, outpoint_of
 
@@ -130,5 +130,5 @@ def list_free_coins(network: Network, rpc: Rpc, *, from_strangers: bool = False)
 def refuse_to_spend(collaterals: list[Collateral], transaction: Json) -> None:
     for it in collaterals:
         if it.coin in coins_spent_by(transaction):
-            problem = f"the wallet ignores its lock, and would spend the collateral of {it.node}"
+            problem = f"the wallet ignores its lock, and would spend the collateral of {show_node(it.node)}"
             raise Failure(f"{problem}, so nothing is sent; use another wallet")

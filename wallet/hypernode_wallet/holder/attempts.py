@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from ..base.common import Failure, Json, log
 from ..base.network import Network
-from ..base.registration import Node, output_script
+from ..base.registration import Node, output_script, show_node
 from ..coin.collateral import Collateral, list_free_coins, read_collateral
 from ..coin.fees import RAISE_ADVICE, give_up, raise_fee
 from ..coin.mempool import is_in_mempool
@@ -102,7 +102,7 @@ def continue_attempts(options: HolderOptions, network: Network, attempts: list[S
     # One in the mempool has replaced the others. A wallet's times are whole seconds, and may not show that.
     for it in sorted(newest_first, key=lambda it: it.txid not in mempool):
         deed = "ends the registration of" if it.is_leaving else "has registered"
-        what = f"transaction {it.txid} {deed} {it.collateral.node}"
+        what = f"transaction {it.txid} {deed} {show_node(it.collateral.node)}"
         if options.dry_run or options.psbt:
             advice = f"run this again without {'--psbt' if options.psbt else '--dry-run'}; --max-fee limits the cost"
             raise Failure(f"{what} already, and {it.describe()}; {advice}")

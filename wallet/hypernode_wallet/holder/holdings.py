@@ -4,7 +4,7 @@ from decimal import Decimal
 
 from ..base.common import Json, log
 from ..base.network import Network
-from ..base.registration import Node
+from ..base.registration import Node, show_node
 from ..coin.coins import require_same_coin
 from ..coin.collateral import Collateral, list_free_coins
 from ..coin.rpc import Rpc
@@ -27,7 +27,8 @@ def holdings(network: Network, rpc: Rpc, vault: str | None, *, lock_at_start: bo
         for collateral, wallet in held.items():
             place = describe_place(wallets, collateral, wallet)
             if wallet is wallets.own and outpoint_of(collateral.coin) not in locked_before:
-                log(f"warning: the collateral of {collateral.node} had no lock, so a payment could have spent it")
+                node = show_node(collateral.node)
+                log(f"warning: the collateral of {node} had no lock, so a payment could have spent it")
             rows.append(make_row("collateral", collateral.node, collateral.txid, collateral.amount, place))
 
         alive = (it for it in find_sent(network, *wallets.both) if not it.is_abandoned)
@@ -70,4 +71,5 @@ def describe_row(network: Network, row: Json) -> str:
     transaction = row["transaction"] and f"transaction {row['transaction']}"
     # A registration has no coins beside its collateral.
     amount = None if row["kind"] == "registration" else network.show(Decimal(row["amount"]))
-    return ", ".join(filter(None, [amount, row["node"], row["state"], transaction]))
+    node = row["node"] and show_node(row["node"])
+    return ", ".join(filter(None, [amount, node, row["state"], transaction]))

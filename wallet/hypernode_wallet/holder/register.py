@@ -4,7 +4,7 @@ from decimal import Decimal
 
 from ..base.common import Failure, Json, log
 from ..base.network import Network
-from ..base.registration import Node, encode_payload, owner_of, reward_address_of
+from ..base.registration import Node, encode_payload, owner_of, reward_address_of, show_node
 from ..coin.collateral import label_for, lock_collaterals, read_collateral, refuse_to_spend
 from ..coin.rpc import Rpc
 from ..coin.wallet import (
@@ -86,7 +86,7 @@ def refuse_if_registered(network: Network, node: Node, registered: list[Node]) -
     for it in registered:
         if it.address == node.address or (it.ip == node.ip and not network.has_rules):
             commands = "`change` or `leave`" if network.has_rules else "`leave`"
-            raise Failure(f"this wallet has registered {it} already; to change that, use {commands}")
+            raise Failure(f"this wallet has registered {show_node(it)} already; to change that, use {commands}")
 
 
 def find_new_collateral(network: Network, transaction: Json, node: Node, reward_script: str) -> int:
