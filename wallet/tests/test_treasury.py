@@ -1,5 +1,6 @@
 """The timer on a wallet with the limits of a real one: many small coins, fees that change, and a backup of day one."""
 
+import json
 import unittest
 from dataclasses import replace
 from decimal import Decimal
@@ -12,6 +13,7 @@ from hypernode_wallet.coin.fees import Fees
 from hypernode_wallet.coin.rpc import RpcFailure
 from hypernode_wallet.payers.bitcoin_payer import BitcoinPayer
 from hypernode_wallet.payers.merging import Purse
+from hypernode_wallet.payouts.announced import Announced
 from hypernode_wallet.payouts.plan import Basis, Change, Price
 from hypernode_wallet.payouts.store import open_store
 from model import events
@@ -413,6 +415,53 @@ class BlockRewards(WithWallet):
         self.pay_periods(2)
         self.coin.reward /= 2
         self.assertEqual(self.pay_periods(2), ([18, 36, 27, 18], None))
+
+    def read_earnings(self):
+        parts = json.loads((self.world.state / "payouts.status").read_text())["earnings"]["parts"]
+        return [(part["from"], part["to"], Decimal(part["amount"])) for part in parts]
+
+    def test_status_has_what_each_payout_pays_and_what_is_earned_since(self):
+        reported, _ = self.pay_periods(2)
+        self.world.pass_rounds(2)
+        self.world.make_final()
+        self.world.run_timer()
+        self.assertEqual(self.read_earnings(), [(0, 3, reported[0]), (4, 7, reported[1]), (8, 9, 18)])
+
+        self.world.node.announced.append(Announced(first_unpaid_round=8))
+        self.world.run_timer()
+        self.assertEqual(self.read_earnings(), [(8, 9, 18)])
+
+    def test_earnings_are_divided_where_a_late_seal_has_ended_a_payout(self):
+        self.world.pass_rounds(5, has_seals=False)
+        self.world.pass_rounds(2)
+        self.world.make_final()
+        self.world.run_timer()
+        self.assertEqual([part[:2] for part in self.read_earnings()], [(0, 3), (4, 5), (6, 6)])
+
+    def test_earnings_end_before_a_round_whose_rewards_are_not_final(self):
+        self.world.pass_rounds(1)
+        self.world.run_timer()
+        self.assertEqual(self.read_earnings(), [])
+
+        self.world.make_final()
+        self.world.pass_rounds(1)
+        self.world.run_timer()
+        self.assertEqual([part[:2] for part in self.read_earnings()], [(0, 0)])
+
+    def test_maintainer_is_told_before_the_payout_when_rewards_are_taken_out(self):
+        self.pay_periods(1)
+        self.world.pass_rounds(2)
+        self.world.make_final()
+        self.assertNotIn("warning", self.world.run_timer())
+
+        events.wallet_emptied(self.world)
+        self.assertIn("already owes 18.00000000 of its block rewards", self.world.run_timer()["warning"])
+
+    def test_rewards_that_cannot_be_counted_stop_nothing(self):
+        self.world.pass_rounds(3)
+        self.world.make_final()
+        with patch.object(BitcoinPayer, "count_income", side_effect=RpcFailure("pruned data")):
+            self.assertEqual((self.world.run_timer(), self.read_earnings()), ({"next_round": 0}, []))
 
     def test_sum_is_read_only_when_the_first_block_after_the_period_is_final(self):
         self.world.pass_rounds(4)

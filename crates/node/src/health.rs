@@ -15,7 +15,7 @@ use crate::disk::recovery_state::RecoveryState;
 use crate::engine::Engine;
 pub(crate) use damaged_files::DamagedFiles;
 pub(crate) use payouts::{
-    find_missing_ledger, find_overdue_payout, hide_wallet, read_timer_wallet,
+    find_missing_ledger, find_overdue_payout, hide_wallet, read_timer_earnings, read_timer_wallet,
 };
 
 mod damaged_files;

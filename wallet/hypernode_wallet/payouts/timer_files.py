@@ -54,9 +54,11 @@ class TimerFiles:
     def is_announced(self, period: Period) -> bool:
         return self.path_of(period, ANNOUNCED_EXTENSION).exists()
 
+    def list_periods(self) -> list[Period]:
+        return [file.period for file in PayoutFile.find_in(self.directory) if file.period.network == self.network_id]
+
     def list_unannounced(self) -> list[Period]:
-        periods = (it.period for it in PayoutFile.find_in(self.directory) if it.period.network == self.network_id)
-        return sorted((it for it in periods if not self.is_announced(it)), key=lambda it: it.first)
+        return sorted((it for it in self.list_periods() if not self.is_announced(it)), key=lambda it: it.first)
 
     def note_announced(self, period: Period) -> None:
         self.path_of(period, ANNOUNCED_EXTENSION).touch()

@@ -20,19 +20,19 @@ def autopay(options: TimerOptions) -> Json:
             result = timer.run()
         except (LacksCoins, Unanswered):
             # These may last for days, and the maintainer needs the balance most then.
-            status = read_status(options.directory) | {"checked_at": int(time.time()), "wallet": read_wallet(timer)}
-            write_status(options.directory, status)
+            write_status(options.directory, read_status(options.directory) | read_figures(timer))
             raise
-        wallet = read_wallet(timer)
+        figures = read_figures(timer)
 
     warning = "; ".join(timer.warnings) or None
-    status = {"checked_at": int(time.time()), "stopped": None, "warning": warning, "wallet": wallet}
-    write_status(options.directory, status)
+    write_status(options.directory, figures | {"stopped": None, "warning": warning})
     return result | {"warning": warning} if warning else result
 
 
-def read_wallet(timer: Timer) -> Json:
-    """It has a time of its own, since a run that fails early leaves it as it is."""
-    balance = timer.payer.balance()
-    periods = count_covered_periods(timer.options, balance, timer.next_round)
-    return {"balance": f"{balance:f}", "periods": periods, "read_at": int(time.time())}
+def read_figures(timer: Timer) -> Json:
+    """The figures have times of their own, since a run that fails early leaves them as they are."""
+    periods = count_covered_periods(timer.options, timer.balance, timer.next_round)
+    parts = [earned.to_json() for earned in timer.earnings]
+    now = int(time.time())
+    wallet = {"balance": f"{timer.balance:f}", "periods": periods, "read_at": now}
+    return {"checked_at": now, "wallet": wallet, "earnings": {"parts": parts, "read_at": now}}

@@ -24,11 +24,11 @@ def check_coins_for_fees(plan: Plan, payer: Payer, paid: Account) -> list[str]:
     return []
 
 
-def check_balance(options: TimerOptions, payer: Payer, network_id: str, next_round: int) -> list[str]:
+def check_balance(options: TimerOptions, payer: Payer, balance: Decimal, network_id: str, next_round: int) -> list[str]:
     """Block rewards count as if they came as in the last period."""
     plan = options.plan
     amounts = [plan.fixed_amount_at(next_round + it * plan.rounds) for it in range(RESERVE_PERIODS)]
-    needed, balance = sum(it + limit_of_fees(options.payer, it) for it in amounts if it), payer.balance()
+    needed = sum(it + limit_of_fees(options.payer, it) for it in amounts if it)
     if balance >= needed:
         return []
 

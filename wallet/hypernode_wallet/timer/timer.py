@@ -8,6 +8,7 @@ A period that is in doubt becomes a question for a person, and holds up no later
 from contextlib import suppress
 from dataclasses import replace
 from decimal import Decimal
+from functools import cached_property
 
 from ..base.common import Failure, Json, log
 from ..payouts.entry import Entry, State, describe_account
@@ -23,6 +24,7 @@ from ..payouts.receipts import adopt_closed_payouts, make_receipt, read_checked_
 from ..payouts.timer_files import TimerFiles
 from ..treasury.payout_options import TimerOptions
 from .announcer import Announcer
+from .earnings import Earned, check_rewards_are_kept, count_earnings
 from .reckoner import Delay, Payout, Reckoner, Span
 from .reserve import check_balance, check_coins_for_fees
 from .unshared import check_unshared_rewards, note_reward_scripts
@@ -58,6 +60,25 @@ class Timer:
     def next_round(self) -> int:
         return self.expected.first if self.expected else self.plan.first_round
 
+    @cached_property
+    def balance(self) -> Decimal:
+        """What the wallet has left. Ask only when this run sends no more."""
+        return self.payer.balance()
+
+    @cached_property
+    def earnings(self) -> list[Earned]:
+        """Ask only when this run writes no more files."""
+        if self.sealed_round is None or not self.plan.has_block_share:
+            return []
+        first_round = max(self.plan.first_round, self.announcer.announced.first_unpaid_round or 0)
+        unreported = Period(self.network_id, first_round, self.sealed_round)
+        try:
+            return count_earnings(self.plan, self.payer, unreported, self.files.list_periods())
+        except Failure as failure:
+            # The sum is only shown, so this must not stop the payouts.
+            log(f"what is owed cannot be counted: {failure}")
+            return []
+
     def run(self) -> Json:
         """Takes the next step. Raises `Unanswered` if the present payouts wait for a person."""
         self.payer.require_ready()
@@ -78,11 +99,16 @@ class Timer:
         if present:
             raise Unanswered(describe_question(present[0]))
 
-        self.warnings = check_balance(self.options, self.payer, self.network_id, self.next_round) + self.warnings
+        self.warnings = self.check_reserve() + self.warnings
         self.warnings += check_unshared_rewards(self.plan, self.payer, self.notes, self.next_round)
         self.warnings += self.announcer.warnings
         self.warnings += [describe_question(it) for it in self.questions[:1]] + self.notes.warnings
         return result
+
+    def check_reserve(self) -> list[str]:
+        paid = self.closed + [entry.period for entry in self.unfinished]
+        warnings = check_balance(self.options, self.payer, self.balance, self.network_id, self.next_round)
+        return warnings + check_rewards_are_kept(self.plan, self.earnings, paid, self.balance)
 
     def advance(self) -> Json:
         start = skip_closed(0, self.closed)

@@ -23,11 +23,13 @@ use hypernode_units::number::format_count;
 use serde::{Deserialize, Serialize};
 
 use super::names::MemberNames;
+pub(crate) use earnings::TimerEarnings;
 pub use money::{OwedDocument, PlannedPayoutDocument, TreasuryDocument};
 pub(crate) use money::{PayoutFacts, TimerWallet, WalletReading};
 pub use needs::NeedDocument;
 pub use voters::{MissingVoterDocument, MissingVotersDocument};
 
+mod earnings;
 mod money;
 mod needs;
 #[cfg(test)]

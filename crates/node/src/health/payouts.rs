@@ -15,7 +15,7 @@ use hypernode_rewards::plan::{NextPayoutDocument, is_reader};
 use hypernode_units::date::format_in_words;
 use serde::Deserialize;
 
-use crate::api_types::maintainer::{TimerWallet, WalletReading};
+use crate::api_types::maintainer::{TimerEarnings, TimerWallet, WalletReading};
 use crate::disk::json_file;
 use crate::engine::Engine;
 
@@ -35,6 +35,12 @@ struct Status {
 #[derive(Deserialize)]
 struct StatusWithWallet {
     wallet: WalletReading,
+}
+
+/// The same file again. Releases up to 0.8.0 do not write this key.
+#[derive(Deserialize)]
+struct StatusWithEarnings {
+    earnings: TimerEarnings,
 }
 
 /// The files of `hypernode-pay@.service`.
@@ -116,6 +122,13 @@ pub(crate) fn read_timer_wallet() -> TimerWallet {
         Err(_) if !files.options.exists() => TimerWallet::NoTimer,
         Ok(None) | Err(_) => TimerWallet::Unread,
     }
+}
+
+/// What the timer on this machine has counted for a share of the block rewards.
+pub(crate) fn read_timer_earnings() -> Option<TimerEarnings> {
+    let bytes = TimerFiles::installed().read_status().ok()?;
+    let StatusWithEarnings { earnings } = json_file::parse(&bytes)?;
+    Some(earnings)
 }
 
 /// Removes the timer's own words, since they may name the wallet's balance.

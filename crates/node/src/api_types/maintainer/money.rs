@@ -1,8 +1,8 @@
 //! What is owed to the holders, when they are paid next, and how long the paying wallet lasts.
 //!
 //! Each reader computes the amount owed and the next payout from the announced plan and the reports
-//! of payouts. A node has no access to a wallet, so it knows the balance only from the timer that
-//! pays from its own machine.
+//! of payouts. A node has no access to a wallet, so it knows the balance, and what a share of the
+//! block rewards comes to, only from the timer that pays from its own machine.
 
 use hypernode_core::types::clock::{Round, Timestamp};
 use hypernode_core::types::pow::{coins, units_of_decimal};
@@ -11,8 +11,10 @@ use hypernode_units::date::format_in_words;
 use hypernode_units::number::format_count;
 use serde::{Deserialize, Serialize};
 
-/// The timer runs every ten minutes. An older balance than this counts as unknown.
-const BALANCE_AGE_MS_MAX: u64 = 2 * 3_600_000;
+use super::earnings::TimerEarnings;
+
+/// The timer runs every ten minutes. An older figure of it than this counts as unknown.
+pub(super) const READING_AGE_MS_MAX: u64 = 2 * 3_600_000;
 
 /// What the holders have earned since the last reported payout, by the announced plan.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -33,7 +35,7 @@ pub struct PlannedPayoutDocument {
     /// Whether it is due, and waits because no rounds are sealed.
     #[serde(default)]
     pub is_delayed: bool,
-    /// Also null if it depends on the block rewards.
+    /// With a share of the block rewards, only the paying server knows it, once the period is over.
     pub amount: Option<String>,
     pub message: String,
 }
@@ -61,6 +63,8 @@ pub(crate) struct PayoutFacts {
     pub sealed_round: Option<Round>,
     /// Whether the node still fetches blocks or records, and so may lack the newest reports.
     pub is_behind: bool,
+    /// `None` unless a timer on this machine has counted them.
+    pub earnings: Option<TimerEarnings>,
 }
 
 /// What a client may learn about the wallet of this machine's timer.
@@ -118,12 +122,11 @@ impl PayoutFacts {
             Some(rounds_after) => 1 + rounds_after / planned.plan.rounds,
             None => 0,
         };
-        let amount = planned.plan.units_for(from, to).map(|units| coins(units.into()));
-        let span =
-            if from == to { format!("round {to}") } else { format!("rounds {from} to {to}") };
-        let rounds = match amount {
-            Some(_) => format!("By the plan, for {span}."),
-            None => format!("It depends on the block rewards of {span}."),
+        let (amount, rounds) = match planned.plan.units_for(from, to) {
+            Some(units) => {
+                (Some(coins(units.into())), format!("By the plan, for {}.", name_rounds(from, to)))
+            }
+            None => self.describe_shared_rewards(from, to, now),
         };
         let state = match ended_periods {
             0 if planned.due_at <= now => {
@@ -135,6 +138,33 @@ impl PayoutFacts {
         };
         let message = format!("{rounds} {state}");
         OwedDocument { amount, ended_periods: Some(ended_periods), message }
+    }
+
+    /// What is owed by a plan that shares the block rewards, and a sentence about it.
+    fn describe_shared_rewards(
+        &self,
+        from: Round,
+        to: Round,
+        now: Timestamp,
+    ) -> (Option<String>, String) {
+        let doubt = format!("It depends on the block rewards of {}", name_rounds(from, to));
+        let Some(earnings) = &self.earnings else {
+            return (None, format!("{doubt}, which the timer on the paying server counts."));
+        };
+        let Some(sum) = earnings.add_up(from, to, now) else {
+            return (None, format!("{doubt}, which the timer has not counted yet."));
+        };
+
+        let counted = name_rounds(from, sum.last_round);
+        let rest = if sum.last_round < to { " Later rounds are not counted yet." } else { "" };
+        (Some(coins(sum.units)), format!("By the plan and the block rewards, for {counted}.{rest}"))
+    }
+
+    /// What the next payout shares of the block rewards, if the timer has counted all its rounds.
+    fn count_next_shared_rewards(&self, now: Timestamp) -> Option<String> {
+        let to = self.planned.as_ref()?.to;
+        let sum = self.earnings.as_ref()?.add_up(self.first_unpaid_round?, to, now)?;
+        (sum.last_round == to).then(|| coins(sum.units))
     }
 
     pub(super) fn describe_next(
@@ -168,10 +198,14 @@ impl PayoutFacts {
             due_at: Some(next.due_at),
             is_overdue: Some(next.is_overdue),
             is_delayed,
-            amount: next.amount.clone(),
+            amount: next.amount.clone().or_else(|| self.count_next_shared_rewards(now)),
             message: format!("{time} {basis}"),
         }
     }
+}
+
+fn name_rounds(from: Round, to: Round) -> String {
+    if from == to { format!("round {to}") } else { format!("rounds {from} to {to}") }
 }
 
 impl TimerWallet {
@@ -197,7 +231,7 @@ impl TimerWallet {
             );
         };
         let read_at = Timestamp::from_secs(reading.read_at);
-        if now.since(read_at) > BALANCE_AGE_MS_MAX {
+        if now.since(read_at) > READING_AGE_MS_MAX {
             let since = format_in_words(read_at);
             return TreasuryDocument::unknown(&format!(
                 "The timer has not read its wallet since {since}."

@@ -4,6 +4,7 @@ use hypernode_core::node::MissingVoter;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::key::PublicKey;
 use hypernode_rewards::plan::{ExpectedPayout, NextPayoutDocument, PayoutPlan, PlanStep};
+use serde_json::json;
 
 use super::*;
 
@@ -31,6 +32,7 @@ fn facts(plan: PayoutPlan, sealed_round: u64) -> PayoutFacts {
         first_unpaid_round: Some(Round(10)),
         sealed_round: Some(Round(sealed_round)),
         is_behind: false,
+        earnings: None,
     }
 }
 
@@ -65,6 +67,51 @@ fn each_round_is_owed_at_the_price_of_its_time() {
     assert_owed(&facts(per_round, 14), Some("2.5"), Some(0));
     assert_owed(&facts(step(None, Some("20")), 14), Some("50"), Some(0));
     assert_owed(&facts(step(None, Some("20")), 19), None, Some(1));
+}
+
+/// The plan shares the block rewards, and the timer has counted these parts.
+fn facts_with_share(sealed_round: u64, parts: &[(u64, u64, &str)]) -> PayoutFacts {
+    let plan = PayoutPlan { amount: None, block_share: Some("90".to_owned()), ..plan() };
+    let parts =
+        parts.iter().map(|(from, to, amount)| json!({"from": from, "to": to, "amount": amount}));
+    let status = json!({"parts": Vec::from_iter(parts), "read_at": 0});
+    let expected =
+        ExpectedPayout { due_at: Timestamp(0), is_overdue: false, is_planned: true, amount: None };
+    PayoutFacts {
+        earnings: Some(serde_json::from_value(status).unwrap()),
+        expected: Some(expected),
+        ..facts(plan, sealed_round)
+    }
+}
+
+#[test]
+fn share_of_the_rewards_is_owed_as_the_timer_has_counted_it_without_what_is_reported() {
+    let facts = facts_with_share(23, &[(0, 9, "7"), (10, 19, "1.50000000"), (20, 22, "0.25")]);
+
+    assert_owed(&facts, Some("1.75"), Some(1));
+    let message = facts.describe_owed(Timestamp(0)).message;
+    assert!(
+        message.contains("for rounds 10 to 22. Later rounds are not counted yet."),
+        "{message}"
+    );
+    assert_eq!(facts.describe_next(Timestamp(0), false).amount.as_deref(), Some("1.5"));
+}
+
+#[test]
+fn share_of_a_running_period_is_owed_but_is_not_the_next_payout() {
+    let facts = facts_with_share(12, &[(10, 12, "0.5")]);
+
+    assert_owed(&facts, Some("0.5"), Some(0));
+    assert_eq!(facts.describe_next(Timestamp(0), false).amount, None);
+}
+
+#[test]
+fn share_is_unknown_if_the_count_is_old_or_damaged_or_lacks_the_first_unpaid_round() {
+    for parts in [&[][..], &[(0, 9, "7")], &[(5, 12, "7")], &[(11, 12, "7")], &[(10, 12, "many")]] {
+        assert_owed(&facts_with_share(12, parts), None, Some(0));
+    }
+    let facts = facts_with_share(12, &[(10, 12, "0.5")]);
+    assert_eq!(facts.describe_owed(Timestamp(3 * HOUR_MS)).amount, None);
 }
 
 #[test]

@@ -55,6 +55,8 @@ pub(super) fn describe(
         sealed_round: (node.newest_seal().index > SealIndex::GENESIS)
             .then(|| node.sealed_state().round),
         is_behind: service.may_lack_reports(verdict),
+        // Unlike the balance, this is no secret: blocks and payouts are on the coin's chain.
+        earnings: health::read_timer_earnings(),
     };
 
     let wallet = if request.client.access.sees_secrets() {
