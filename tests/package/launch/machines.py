@@ -81,6 +81,11 @@ class Computer(Machine):
         words, variables = self.shell(command)
         self.processes.append(subprocess.Popen(words, env=variables))
 
+    def stop_last(self):
+        process = self.processes.pop()
+        process.kill()
+        process.wait()
+
     def start_phone(self):
         messages = self.messages
 

@@ -8,12 +8,14 @@ import time
 from decimal import Decimal
 from pathlib import Path
 
+from hypernode_wallet.base.network import Network
 from lib.manual import Page
 from lib.waiting import wait
 from machines import Computer, Server
 
 LAUNCH_COMMANDS_MAX, REPLACEMENT_COMMANDS_MAX = 20, 5
 ROUNDS, AMOUNT = 6, 700
+BLOCK_SHARE, REWARD_LAG = Decimal("0.95"), 250
 PUBLIC_KEY = r"\b[0-9a-f]{64}\b"
 SERVE = "sudo hypernode network serve --coin-user litecoin LINE"
 PAYOUT_MARK = "484e5059"
@@ -64,7 +66,6 @@ class Story:
         self.computer.sh(self.rehearsal.take("-generate 300").command)
         self.computer.start(self.rehearsal.take("while sleep").command)
         self.run_timer, self.books = (self.rehearsal.take(it).command for it in ("systemctl start", "books"))
-        assert not self.rehearsal.remaining
 
         one, two, three = self.boot(one="203.0.113.1", two="203.0.113.2", three="203.0.113.3")
         self.launch(one, two, three)
@@ -74,6 +75,13 @@ class Story:
         new = self.replace(one)
         self.wait_for_payout(new, self.status(two)["round"])
         self.check_payouts()
+
+        self.share_block_rewards(new)
+        board, reward = self.add_holder()
+        self.post_notice(two, three, board)
+        self.check_shared_rewards(new, reward)
+        assert not self.rehearsal.remaining
+        board.switch_off()
         self.check_slips_and_own_ledger(new)
 
     def launch(self, *servers):
@@ -153,6 +161,78 @@ class Story:
         assert not page.remaining and self.count <= REPLACEMENT_COMMANDS_MAX, (page.remaining, self.count)
         self.say(f"OK  the new server's timer runs after {self.count} commands")
         return new
+
+    def share_block_rewards(self, payer):
+        page, computer = self.rehearsal, self.computer
+        self.type(payer, page.take("--block-share"), answer="y\ny")
+        treasury = ("TREASURY", self.type(payer, page.take("getnewaddress")).split()[-1])
+
+        computer.stop_last()
+        self.type(computer, page.take("fee_rate"), treasury)
+        computer.start(fill_in(page.take("generatetoaddress"), treasury))
+
+    def add_holder(self):
+        page, computer, line = self.rehearsal, self.computer, ("LINE", self.line)
+        [board] = self.boot(board="203.0.113.5")
+        board.sh("systemctl stop coin")
+        reward = ("REWARD", self.type(computer, page.take("getnewaddress")).split()[-1])
+        self.type(board, page.take("hypernode join"), line)
+        node = wait("the board's node", 60, lambda: re.search(r"\bt\w{33}\b", board.sh("hypernode key show")))[0]
+        assert node in self.type(board, page.take("registry register"), reward)
+
+        # The join line may contain any letters, so it goes in last.
+        said = self.type(computer, page.take("hypernode-wallet register"), reward, ("NODE", node), line, answer="y")
+        assert not re.search(r"0\.0\.0\.0|\b[0-9a-f]{56}\b", said), said
+        wait("the board to be active", 300, lambda: "Active" in board.attempt("hypernode status").stdout, pause=5)
+        self.say("OK  the holder's board is active")
+        return board, reward
+
+    def post_notice(self, writer, seconder, board):
+        page = self.rehearsal
+        notice = re.search(r"notice confirm (\w+)", self.type(writer, page.take("notice post")))[1]
+        wait("the other reader to have the notice", 120, lambda: notice in seconder.sh("hypernode notice"), pause=3)
+        self.type(seconder, page.take("notice confirm"), ("ID", notice))
+
+        show = fill_in(page.take("hypernode notice"))
+        wait("the board to show the notice", 120, lambda: "This is a rehearsal." in board.sh(show), pause=3)
+        self.say("OK  the board shows the notice")
+
+    def check_shared_rewards(self, payer, reward):
+        screen = fill_in(self.rehearsal.take("maintainer"))
+
+        def find_owed():
+            payer.sh(self.run_timer)
+            text = " ".join(payer.sh(screen).split())
+            found = re.search(r"owed ([\d.]+) \w+\. By the plan and the block rewards, for rounds (\d+) to (\d+)", text)
+            return found if found and Decimal(found[1]) else None
+
+        owed, first, last = wait("the server to know what is owed", 600, find_owed, pause=20).groups()
+        due = BLOCK_SHARE * self.count_rewards(payer, int(first), int(last))
+        assert abs(Decimal(owed) - due) < Decimal("1e-6"), f"the screen has {owed}, and the chain {due}"
+        self.say(f"OK  {owed} are owed for rounds {first} to {last}, as the coin's chain says")
+
+        received = fill_in(self.rehearsal.take("getreceivedbyaddress"), reward)
+
+        def is_holder_paid():
+            payer.sh(self.run_timer)
+            return Decimal(self.computer.sh(received)) > 0
+
+        wait("the holder's pay", 300, is_holder_paid, pause=20)
+        self.say("OK  the holder has got her part of the block rewards")
+
+    def count_rewards(self, payer, first_round, last_round):
+        """What the treasury has mined that counts in these rounds."""
+        network = Network.read(self.line)
+        start, end = network.start_of(first_round), network.start_of(last_round + 1)
+        listed = payer.sh("sudo -u litecoin litecoin-cli -rpcwallet=treasury listtransactions '*' 9999")
+
+        total = Decimal(0)
+        for entry in json.loads(listed, parse_float=Decimal):
+            if entry["category"] == "generate" and entry["confirmations"] > REWARD_LAG:
+                later = f"$(litecoin-cli getblockhash {entry['blockheight'] + REWARD_LAG})"
+                if start <= json.loads(self.computer.sh(f"litecoin-cli getblockheader {later}"))["mediantime"] < end:
+                    total += entry["amount"]
+        return total
 
     def check_slips_and_own_ledger(self, founder):
         [spare] = self.boot(spare="203.0.113.4")
