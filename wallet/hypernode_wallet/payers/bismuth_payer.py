@@ -18,13 +18,13 @@ import time
 from collections.abc import Collection
 from decimal import Decimal
 
-from ..base.common import UNIT, Failure, log
+from ..base.common import UNIT, Failure, Json, log
 from ..base.network import Network
 from ..coin.fees import Fees
 from ..coin.rpc import RpcFailure, Unavailable
 from ..payouts.history import Amounts, Block, History, Progress, Transfer, total_of
 from ..payouts.owed import Account
-from ..payouts.payer import LacksCoins, MustWait, Sent, require_block_after
+from ..payouts.payer import Balance, LacksCoins, MustWait, Sent, require_block_after
 from ..payouts.payout import Mark, Period
 from ..payouts.store import Fact, PayoutStore
 from .bismuth_key import BismuthKey
@@ -92,6 +92,9 @@ class BismuthPayer:
             transfers[row.txid] = transfer_of(row, progress_of(row, height), is_ours=is_ours)
         return History(list(transfers.values()), height, known_until=self.known_until)
 
+    def read_history(self, start: Period) -> History:
+        return self.observe(start)
+
     def read_final(self, period: Period) -> History:
         height, transfers = self.ledger.height(), []
         for row in self.ledger.list_payments(data_of(period)):
@@ -121,6 +124,9 @@ class BismuthPayer:
 
     def balance(self) -> Decimal:
         return max(Decimal(0), self.node.balance(self.key.address) - self.ledger.collateral())
+
+    def read_balance(self, listing: Json | None) -> Balance:
+        return Balance(self.balance())
 
     def require_ready(self) -> None:
         """A key that could be read can sign."""

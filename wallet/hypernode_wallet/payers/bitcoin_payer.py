@@ -27,9 +27,10 @@ from ..coin.sync import require_in_sync
 from ..coin.wallet import CoinId, coins_spent_by, has_keys, sign
 from ..payouts.history import Amounts, Block, History, Progress, Transfer, total_of
 from ..payouts.owed import Account, Batch
-from ..payouts.payer import MustWait, Sent, require_block_after
+from ..payouts.payer import Balance, MustWait, Sent, require_block_after
 from ..payouts.payout import Part, Period, split_payout
 from ..payouts.store import NO_MARK, PayoutStore
+from .balance import read_balance
 from .bitcoin_history import BitcoinHistory, read_final
 from .bitcoin_upkeep import Upkeep
 from .block_rewards import BlockRewards
@@ -70,7 +71,14 @@ class BitcoinPayer:
     def observe(self, start: Period) -> History:
         # The coins are read first. If a command with another store pays meanwhile, then either the history shows its
         # transaction, or ours spends the same oldest coin.
-        self.free = list_free_coins(self.network, self.rpc)
+        free = list_free_coins(self.network, self.rpc)
+        history = self.read_history(start)
+        self.free = free
+        return history
+
+    def read_history(self, start: Period) -> History:
+        # Without coins, nothing can be funded by this history.
+        self.free = {}
         source = BitcoinHistory(self.reader, self.store, self.chain, start)
         history = source.read()
         self.wallet, self.transfers = source.wallet, history.transfers
@@ -102,6 +110,9 @@ class BitcoinPayer:
 
     def balance(self) -> Decimal:
         return sum(list_free_coins(self.network, self.rpc).values(), Decimal(0))
+
+    def read_balance(self, listing: Json | None) -> Balance:
+        return read_balance(self.network, self.rpc, listing)
 
     def require_ready(self) -> None:
         if self.chain.height - self.chain.ledger_height > CONFLICT_DEPTH:

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, replace
 from decimal import Decimal
 from typing import Protocol
 
-from ..base.common import Failure
+from ..base.common import Failure, Json
 from .history import Block, History
 from .notes import Notes
 from .owed import Account, Bill, assess
@@ -40,6 +40,15 @@ class Sent:
         self.fee += more.fee
 
 
+@dataclass(frozen=True)
+class Balance:
+    """What a wallet may spend."""
+
+    coins: Decimal
+    # What saves the next reading from listing the wallet's coins, if anything does.
+    listing: Json | None = None
+
+
 class Payer(Protocol):
     store: PayoutStore
 
@@ -49,6 +58,9 @@ class Payer(Protocol):
 
     def observe(self, start: Period) -> History:
         """Reads all that can matter for the rounds of `start`, and for later ones."""
+
+    def read_history(self, start: Period) -> History:
+        """Like `observe`, but it may leave out the wallet's coins. So nothing may be sent by this history."""
 
     def read_final(self, period: Period) -> History:
         """Only the final payments that the ledger has for just these rounds. That costs the same at any age."""
@@ -73,6 +85,9 @@ class Payer(Protocol):
 
     def balance(self) -> Decimal:
         """What the wallet may spend."""
+
+    def read_balance(self, listing: Json | None) -> Balance:
+        """The same sum. It may cost less with the `listing` of an earlier reading."""
 
     def require_ready(self) -> None:
         """Fails if the wallet could not pay unattended now, whatever is owed."""

@@ -31,8 +31,10 @@ def autopay(options: TimerOptions) -> Json:
 
 def read_figures(timer: Timer) -> Json:
     """The figures have times of their own, since a run that fails early leaves them as they are."""
-    periods = count_covered_periods(timer.options, timer.balance, timer.next_round)
+    balance = timer.balance
+    periods = count_covered_periods(timer.options, balance.coins, timer.next_round)
     parts = [earned.to_json() for earned in timer.earnings]
     now = int(time.time())
-    wallet = {"balance": f"{timer.balance:f}", "periods": periods, "read_at": now}
-    return {"checked_at": now, "wallet": wallet, "earnings": {"parts": parts, "read_at": now}}
+    wallet = {"balance": f"{balance.coins:f}", "periods": periods, "read_at": now}
+    earnings = {"parts": parts, "read_at": now}
+    return {"checked_at": now, "wallet": wallet, "earnings": earnings, "listing": balance.listing}

@@ -16,12 +16,13 @@ from ..payouts.history import History, Progress, total_of
 from ..payouts.notes import Beginning, Question, Receipt, Report
 from ..payouts.owed import Account, assess, find_exceptions, is_old, is_paid_again, paid_in_all
 from ..payouts.own_node import NoFigures
-from ..payouts.payer import LacksCoins, MustWait, Payer, send_owed
+from ..payouts.payer import Balance, LacksCoins, MustWait, Payer, send_owed
 from ..payouts.payout import Period
 from ..payouts.plan import choose_stretch, list_closed, skip_closed
 from ..payouts.questions import NO_FIGURES, Unanswered, add_question, describe_question
 from ..payouts.receipts import adopt_closed_payouts, make_receipt, read_checked_notes
 from ..payouts.timer_files import TimerFiles
+from ..payouts.timer_status import read_status
 from ..treasury.payout_options import TimerOptions
 from .announcer import Announcer
 from .earnings import Earned, check_rewards_are_kept, count_earnings
@@ -61,9 +62,9 @@ class Timer:
         return self.expected.first if self.expected else self.plan.first_round
 
     @cached_property
-    def balance(self) -> Decimal:
+    def balance(self) -> Balance:
         """What the wallet has left. Ask only when this run sends no more."""
-        return self.payer.balance()
+        return self.payer.read_balance(read_status(self.options.directory).get("listing"))
 
     @cached_property
     def earnings(self) -> list[Earned]:
@@ -107,13 +108,15 @@ class Timer:
 
     def check_reserve(self) -> list[str]:
         paid = self.closed + [entry.period for entry in self.unfinished]
-        warnings = check_balance(self.options, self.payer, self.balance, self.network_id, self.next_round)
-        return warnings + check_rewards_are_kept(self.plan, self.earnings, paid, self.balance)
+        warnings = check_balance(self.options, self.payer, self.balance.coins, self.network_id, self.next_round)
+        return warnings + check_rewards_are_kept(self.plan, self.earnings, paid, self.balance.coins)
 
     def advance(self) -> Json:
         start = skip_closed(0, self.closed)
         first_open = Period(self.network_id, start, start)
-        history = self.payer.observe(first_open)
+        # Most runs send nothing, and a list of the wallet's coins would take most of their time.
+        history = self.payer.read_history(first_open)
+        has_coins = False
         self.note_beginning(history)
         self.close_payouts_in_skipped_rounds()
 
@@ -133,6 +136,12 @@ class Timer:
                 return self.unfinished[-1].to_json() if self.unfinished else {"next_round": span.period.first}
 
             payout = self.reckoner.by_plan(span.period, history, span.rounds_with_blocks)
+            if payout.account.owed and not payout.account.doubts and not has_coins:
+                # The coins must be read before the history, so the period is decided anew.
+                history = self.payer.observe(first_open)
+                has_coins = True
+                continue
+
             entry = self.take_step(payout, history)
             log(f"{entry.period}: {entry.state}" + (f"; {entry.note}" if entry.note else ""))
             if not entry.is_final and entry.state != State.UNKNOWN:

@@ -167,7 +167,7 @@ class Node(Rpc):
     def list_entries(self, it, depth):
         entry = {"txid": it.txid, "confirmations": depth, "time": it.time}
         if it.signer != self.wallet.name:
-            return [entry | {"category": "receive", "amount": 1}]
+            return [entry | {"category": "generate" if it.is_coinbase else "receive", "amount": 1}]
         entry |= {"category": "send", "fee": -it.fee, "abandoned": it.txid in self.wallet.abandoned and not depth}
         return [entry | {"amount": -coins} for script, coins in it.outputs if not self.wallet.has(script)]
 
@@ -213,11 +213,17 @@ class Node(Rpc):
         depth = self.count_confirmations(it)
         return {"hex": txid, "fee": -it.fee, "confirmations": depth, "details": self.list_entries(it, depth)}
 
+    def getbalance(self):
+        return sum(it["amount"] for it in self.list_coins(set(), with_unsafe=False))
+
     def listunspent(self, least=0, most=10**7, addresses=(), with_unsafe=True):
         assert least == 0 and most >= 10**7 and len(addresses) == 0
+        return self.list_coins(self.wallet.locks | {self.coin.locked}, with_unsafe)
+
+    def list_coins(self, locked, with_unsafe):
         own = self.list_own()
         holding = [it for it, depth in own if depth > 0 or (depth == 0 and it.txid not in self.wallet.abandoned)]
-        hidden = {coin for it in holding for coin in it.inputs} | self.wallet.locks | {self.coin.locked}
+        hidden = {coin for it in holding for coin in it.inputs} | locked
         return [
             {"txid": it.txid, "vout": vout, "amount": coins, "confirmations": depth, "address": script}
             | ({"label": self.wallet.labels[script]} if script in self.wallet.labels else {})
