@@ -14,8 +14,8 @@ from contextlib import closing
 from decimal import Decimal
 
 import pytest
-from lib.commands import run
-from lib.litecoin import COLLATERAL
+from lib.commands import REPOSITORY, run
+from lib.litecoin import COLLATERAL, unpack_released_tool
 from lib.payouts import stand_in
 from lib.payouts.coin import FINAL_DEPTH
 from lib.real_coins import Bitcoin, list_real_coins
@@ -63,6 +63,47 @@ def list_payments(coin, address, first_height):
         for transaction in coin.call("getblock", coin.call("getblockhash", height), 2)["tx"]:
             amounts += [output["value"] for output in transaction["vout"] if output["scriptPubKey"]["hex"] == script]
     return amounts
+
+
+def test_full_blocks_give_the_rows_of_the_last_release(coin, monkeypatch):
+    monkeypatch.syspath_prepend(REPOSITORY / "wallet")
+    from hypernode_wallet.coin.block_sieve import TRANSACTIONS_MIN, BlockSieve
+    from hypernode_wallet.coin.rpc import Rpc
+
+    def fill_next_block():
+        for _ in range(TRANSACTIONS_MIN):
+            coin.call("sendtoaddress", coin.mining_address, 1, wallet="miner")
+        full_heights.append(coin.call("getblockcount") + 1)
+
+    full_heights = []
+    coin.fund("holder", COLLATERAL + 5)
+    fill_next_block()
+    node = coin.make_node(1)
+    coin.ask("register", node, *coin.lock_options, wallet="holder")
+    if coin.name == "litecoin":
+        coin.call("sendtoaddress", coin.call("getnewaddress", "", "mweb", wallet="hidden"), 2, wallet="miner")
+        coin.call("sendtoaddress", coin.mining_address, "0.5", wallet="hidden")
+    coin.mine()
+
+    fill_next_block()
+    coin.ask("leave", node, wallet="holder")
+    unsigned = coin.call("createrawtransaction", [], {coin.mining_address: 1, "data": b"HNPY".hex() + "00" * 32})
+    funded = coin.call("fundrawtransaction", unsigned, wallet="miner")["hex"]
+    signing = "signrawtransaction" if coin.name == "dogecoin" else "signrawtransactionwithwallet"
+    coin.call("sendrawtransaction", coin.call(signing, funded, wallet="miner")["hex"])
+    coin.mine()
+
+    ledgers = [follow(coin)]
+    coin.tool = unpack_released_tool(coin.network.directory / "released")
+    ledgers.append(follow(coin, "released"))
+    today, released = (list(sqlite3.connect(ledger).iterdump()) for ledger in ledgers)
+    assert today == released
+    for kind in "'deposit',", "'spend',", 'INTO "payout_marks" ':
+        assert any(kind in row for row in today), kind
+
+    # Dash's transactions have a form of their own, so its blocks are read as JSON.
+    sieve = BlockSieve(Rpc(f"127.0.0.1:{coin.rpc_port}", coin.cookie))
+    assert coin.name == "dash" or [len(block["tx"]) for block in sieve.fetch_each(full_heights)] == [1, 1]
 
 
 def test_check_finds_that_the_commands_work_and_spends_nothing(coin):

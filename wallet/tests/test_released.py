@@ -62,6 +62,7 @@ class RecordedNode(FakeNode):
         hashes = dict(enumerate(chain["first_hashes"]))
         for block in self.blocks:
             hashes |= {block["height"] - 1: block["previousblockhash"], block["height"]: block["hash"]}
+        headers = {block["hash"]: block for block in self.blocks}
         decoded = {it["hex"]: it for it in self.transactions.values()}
         self.scripts = {output_script(it): it["scriptPubKey"] for each in decoded.values() for it in each["vout"]}
 
@@ -73,7 +74,7 @@ class RecordedNode(FakeNode):
             "getblockchaininfo": lambda: {"blocks": max(hashes), "headers": max(hashes)},
             "getblockhash": lambda height: hashes.get(height, f"not recorded {height}"),
             "getblock": lambda name, _: next((it for it in self.blocks if it["hash"] == name), EMPTY_BLOCK),
-            "getblockheader": {block["hash"]: block for block in self.blocks}.__getitem__,
+            "getblockheader": lambda name: headers.get(name, {"hash": name}),
             "decoderawtransaction": decoded.__getitem__,
             "decodescript": self.scripts.__getitem__,
             "gettransaction": self.transactions.__getitem__,

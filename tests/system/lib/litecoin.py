@@ -178,3 +178,12 @@ def download_tool(folder):
     folder.mkdir(parents=True, exist_ok=True)
     (folder / "hypernode-wallet").write_text(run(REPOSITORY / "wallet/bundle"))
     return folder / "hypernode-wallet"
+
+
+def unpack_released_tool(folder):
+    """Returns the script that runs the newest release's tool. Like the file of a release, it keeps no bytecode."""
+    commit, script = (REPOSITORY / "tests/released/commit").read_text().strip(), "examples/bitcoin_ledger.py"
+    folder.mkdir()
+    run("git", "-C", REPOSITORY, "archive", "--output", folder / "tool.tar", commit, "wallet", script)
+    run("tar", "-x", "-f", folder / "tool.tar", "-C", folder)
+    return folder / script

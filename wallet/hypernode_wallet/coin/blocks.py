@@ -17,7 +17,10 @@ WITNESS_FLAG, MWEB_FLAG = 1, 8
 
 
 def fetch_block(rpc: Rpc, height: int) -> Json:
-    block_hash = rpc.call("getblockhash", height)
+    return fetch_block_by_hash(rpc, rpc.call("getblockhash", height))
+
+
+def fetch_block_by_hash(rpc: Rpc, block_hash: str) -> Json:
     try:
         block: Json = rpc.call("getblock", block_hash, 2)
     except Unavailable:

@@ -7,13 +7,15 @@ from pathlib import Path
 
 from ..base.common import Json, log
 from ..base.network import Network
-from ..coin.blocks import fetch_block
 from ..coin.rpc import Rpc, RpcFailure, Unavailable
 from ..coin.sync import is_syncing
 from .ledger import Ledger
 
 # A refusal can be a race, with a new cookie or with a reorganisation. So many in a row are not.
 REFUSALS_MAX = 5
+# A block counts only when many lie above it, so ten seconds do not matter, except in a rehearsal's short rounds.
+POLLS_PER_ROUND, PAUSE_SECONDS_MIN, PAUSE_SECONDS_MAX = 360, 1, 10
+FOLLOWING = "following the chain"
 
 
 def follow(network: Network, rpc: Rpc, ledger_file: Path, *, once: bool) -> Json:
@@ -21,15 +23,18 @@ def follow(network: Network, rpc: Rpc, ledger_file: Path, *, once: bool) -> Json
     ledger = None
     last_state = ""
     refusals = 0
+    pause_seconds = min(max(PAUSE_SECONDS_MIN, network.round_seconds // POLLS_PER_ROUND), PAUSE_SECONDS_MAX)
     while True:
         try:
             ledger = ledger or Ledger(ledger_file, network, rpc)
+            while last_state == FOLLOWING and not ledger.has_node_moved_on():
+                time.sleep(pause_seconds)
             while not ledger.advance():
                 log(f"at block {ledger.tip()[0]}")
 
             height, newest_hash = ledger.tip()
             if newest_hash:
-                state = "following the chain"
+                state = FOLLOWING
             else:
                 state = f"waiting: the chain has yet to reach block {network.start_height}, the network's first"
                 height = rpc.call("getblockcount")
@@ -63,6 +68,6 @@ def try_following(network: Network, rpc: Rpc) -> str:
     ledger = Ledger(Path(":memory:"), network, rpc)
     with closing(ledger.db):
         ledger.check_origin()
-        for height in sorted({min(network.start_height, chain["blocks"]), chain["blocks"]}):
-            ledger.add_block(fetch_block(rpc, height))
+        for block in ledger.sieve.fetch_each(sorted({min(network.start_height, chain["blocks"]), chain["blocks"]})):
+            ledger.add_block(block)
     return "works, until the node prunes a block that is not read yet" if chain.get("pruned") else "works"

@@ -7,12 +7,13 @@ from pathlib import Path
 from ..base.common import Failure, Json, log
 from ..base.network import SAMPLE_BLOCKS, Network
 from ..base.registration import PAYABLE_SCRIPT, WEIGHT_MAX, Registration, find_registration, owner_of, reward_address_of
-from ..coin.blocks import fetch_block
+from ..coin.block_sieve import BlockSieve
 from ..coin.coins import require_same_coin
 from ..coin.rpc import Rpc, Unavailable
 from ..coin.sync import is_syncing
 from ..payers.block_rewards import REWARDS_SCHEMA, add_rewards
 from ..payers.chain_marks import MARKS_SCHEMA, add_marks
+from ..payouts.payout import MARK_PREFIX
 
 BLOCKS_PER_COMMIT = 100
 
@@ -46,11 +47,19 @@ class Ledger:
         elif "reward_scripts" not in tables:
             raise Failure(f"{path} belongs to another program; name a new file")
         self.db.executescript(MARKS_SCHEMA + REWARDS_SCHEMA)
+        # While blocks are added, this has the owner of each deposit.
+        self.owners: set[str] = set()
+        self.sieve = BlockSieve(rpc, [network.tag, MARK_PREFIX], self.owners)
 
     def tip(self) -> tuple[int, str | None]:
         """The height and hash of the newest block."""
         row = self.db.execute("SELECT block_height, block_hash FROM transactions ORDER BY rowid DESC").fetchone()
         return row or (self.network.start_height - 1, None)
+
+    def has_node_moved_on(self) -> bool:
+        """For a ledger that has caught up: whether `advance` may have anything to do, or to say. It takes one call."""
+        chain = self.rpc.call("getblockchaininfo")
+        return is_syncing(chain) or chain.get("bestblockhash", "") != self.tip()[1]
 
     def advance(self) -> bool:
         """Takes back orphaned blocks and adds new ones, in one commit. Returns whether the ledger has caught up."""
@@ -72,8 +81,10 @@ class Ledger:
         """Returns whether the node has no more."""
         height, tip = self.tip()
         self.begin_marks(height)
-        for next_height in range(height + 1, min(height + BLOCKS_PER_COMMIT, node_height) + 1):
-            block = fetch_block(self.rpc, next_height)
+        deposits = self.db.execute("SELECT recipient FROM transactions WHERE operation = 'deposit'")
+        self.owners.update(owner for (owner,) in deposits)
+
+        for block in self.sieve.fetch_each(range(height + 1, min(height + BLOCKS_PER_COMMIT, node_height) + 1)):
             if tip and block["previousblockhash"] != tip:
                 return False
             self.add_block(block)
@@ -89,8 +100,8 @@ class Ledger:
             return True
 
         self.db.execute("DELETE FROM payout_marks WHERE block_height BETWEEN ? AND ?", [heights[0], heights[-1]])
-        for height in heights:
-            add_marks(self.db, "payout_marks", fetch_block(self.rpc, height))
+        for block in self.sieve.fetch_each(heights):
+            add_marks(self.db, "payout_marks", block)
         self.db.execute("UPDATE payout_marks_range SET first_height = ?", [heights[0]])
         return heights[0] == lowest
 
@@ -159,6 +170,7 @@ class Ledger:
             # More gives no more weight, and hypernode takes a huge amount for damage.
             amount = Decimal(min(transaction["vout"][vout]["value"], WEIGHT_MAX * self.network.collateral))
             self.add_row(block, "deposit", recipient=owner, amount=f"{amount:.8f}")
+            self.owners.add(owner)
             if self.network.has_rules:
                 data += f",output={txid}:{vout}"
         self.add_row(block, "hypernode:register", sender=owner, data=data)

@@ -16,7 +16,7 @@ from collections.abc import Collection
 from decimal import Decimal
 
 from ..base.common import Json, log
-from ..coin.blocks import fetch_block
+from ..coin.block_sieve import BlockSieve
 from ..coin.rpc import Rpc
 from ..payouts.payout import Period
 from .chain_marks import ChainMarks, read_amounts
@@ -101,8 +101,9 @@ class BlockRewards:
         return {height: {script: Decimal(it) for script, it in json.loads(text).items()} for height, text in rows}
 
     def fetch(self, heights: list[int]) -> dict[int, dict[str, Decimal]]:
-        for count, height in enumerate([it for it in heights if it not in self.fetched], 1):
-            self.fetched[height] = read_rewards(fetch_block(self.rpc, height))
+        missing = [height for height in heights if height not in self.fetched]
+        for count, block in enumerate(BlockSieve(self.rpc).fetch_each(missing), 1):
+            self.fetched[block["height"]] = read_rewards(block)
             if count % PROGRESS_BLOCKS == 0:
                 log(f"reading the rewards of blocks that the ledger lacks: {count} of {len(heights)}")
         return {it: self.fetched[it] for it in heights}
