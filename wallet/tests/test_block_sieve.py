@@ -99,7 +99,8 @@ def write_ledger(node, network=NEW_FORM):
     with patch("hypernode_wallet.ledger.ledger.BLOCKS_PER_COMMIT", 4):
         while not ledger.advance():
             # As after a restart.
-            ledger.owners.clear()
+            ledger.sieve = replace(ledger.sieve, outpoints=set(), owners=set())
+            ledger.watched_tip = None
     return list(ledger.db.iterdump())
 
 

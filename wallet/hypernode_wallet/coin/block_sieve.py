@@ -5,8 +5,8 @@ choose those from the bytes, and let the node decode them. They then look as the
 which we still ask for if we do not know the block's form.
 """
 
-from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
 
 from ..base.common import Json
 from ..base.registration import owner_of
@@ -27,14 +27,18 @@ MISSES_MAX = 5
 class BlockSieve:
     """Keeps the coinbase, each transaction that has one of the `markers`, and each that spends a watched output.
 
-    Those are the outputs of the `owners`, and of the block's other kept transactions. It may keep more.
+    The caller may add outputs to watch between two blocks. Within its own block, all of a marked transaction's are.
     """
 
     rpc: Rpc
     markers: Sequence[bytes] = ()
-    # The caller may add to them between two blocks.
-    owners: Collection[str] = ()
+    outpoints: set[bytes] = field(default_factory=set)
+    # The watched outputs of which only a hash is known. With any of them, each input must be hashed.
+    owners: set[str] = field(default_factory=set)
     miss_count: int = 0
+
+    def watch(self, txid: str, vout: int) -> None:
+        self.outpoints.add(bytes.fromhex(txid)[::-1] + vout.to_bytes(4, "little"))
 
     def fetch_each(self, heights: Sequence[int]) -> Iterator[Json]:
         for start in range(0, len(heights), HEADERS_PER_REQUEST):
@@ -73,7 +77,7 @@ class BlockSieve:
             transactions = split_block(data, header["merkleroot"])
             if not transactions:
                 return None
-            chosen = self.choose(transactions)
+            chosen = self.choose(transactions, [marker for marker in self.markers if marker in data])
             decoded = self.rpc.call_each("decoderawtransaction", [[transaction.data.hex()] for transaction in chosen])
         except Unavailable:
             raise
@@ -83,20 +87,23 @@ class BlockSieve:
         txids = [transaction.digest[::-1].hex() for transaction in chosen]
         return decoded if [transaction["txid"] for transaction in decoded] == txids else None
 
-    def choose(self, transactions: list[RawTransaction]) -> list[RawTransaction]:
+    def choose(self, transactions: list[RawTransaction], markers: list[bytes]) -> list[RawTransaction]:
         coinbase, *others = transactions
-        chosen = {coinbase.digest: coinbase}
+        chosen = [coinbase]
+        marked: set[bytes] = set()
         for transaction in others:
-            if self.has_marker(transaction) or self.spends_watched(transaction, chosen):
-                chosen[transaction.digest] = transaction
-        return list(chosen.values())
+            if markers and any(marker in transaction.data for marker in markers):
+                marked.add(transaction.digest)
+                chosen.append(transaction)
+            elif self.spends_watched(transaction, marked):
+                chosen.append(transaction)
+        return chosen
 
-    def has_marker(self, transaction: RawTransaction) -> bool:
-        return any(map(transaction.data.__contains__, self.markers))
-
-    def spends_watched(self, transaction: RawTransaction, chosen: Collection[bytes]) -> bool:
+    def spends_watched(self, transaction: RawTransaction, marked: set[bytes]) -> bool:
         for outpoint in transaction.outpoints:
             digest = outpoint[:32]
-            if digest in chosen or owner_of(digest[::-1].hex(), int.from_bytes(outpoint[32:], "little")) in self.owners:
+            if outpoint in self.outpoints or digest in marked:
+                return True
+            if self.owners and owner_of(digest[::-1].hex(), int.from_bytes(outpoint[32:], "little")) in self.owners:
                 return True
         return False

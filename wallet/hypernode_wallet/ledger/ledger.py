@@ -1,5 +1,6 @@
 """The ledger file, which turns the coin's blocks into the rows that hypernode reads (docs/protocol/ledger.md)."""
 
+import re
 import sqlite3
 from decimal import Decimal
 from pathlib import Path
@@ -16,6 +17,7 @@ from ..payers.chain_marks import MARKS_SCHEMA, add_marks
 from ..payouts.payout import MARK_PREFIX
 
 BLOCKS_PER_COMMIT = 100
+OUTPUT_IN_DATA = re.compile(r",output=([0-9a-f]{64}):(\d+)")
 
 # hypernode reads only `transactions`. Amounts are text, because floating point would round large ones.
 SCHEMA = """
@@ -47,9 +49,9 @@ class Ledger:
         elif "reward_scripts" not in tables:
             raise Failure(f"{path} belongs to another program; name a new file")
         self.db.executescript(MARKS_SCHEMA + REWARDS_SCHEMA)
-        # While blocks are added, this has the owner of each deposit.
-        self.owners: set[str] = set()
-        self.sieve = BlockSieve(rpc, [network.tag, MARK_PREFIX], self.owners)
+        self.sieve = BlockSieve(rpc, [network.tag, MARK_PREFIX])
+        # The sieve watches each deposit up to the block with this hash.
+        self.watched_tip: str | None = None
 
     def tip(self) -> tuple[int, str | None]:
         """The height and hash of the newest block."""
@@ -81,15 +83,29 @@ class Ledger:
         """Returns whether the node has no more."""
         height, tip = self.tip()
         self.begin_marks(height)
-        deposits = self.db.execute("SELECT recipient FROM transactions WHERE operation = 'deposit'")
-        self.owners.update(owner for (owner,) in deposits)
+        if tip != self.watched_tip:
+            self.watch_deposits()
+            self.watched_tip = tip
 
         for block in self.sieve.fetch_each(range(height + 1, min(height + BLOCKS_PER_COMMIT, node_height) + 1)):
             if tip and block["previousblockhash"] != tip:
                 return False
             self.add_block(block)
-            tip = block["hash"]
+            tip = self.watched_tip = block["hash"]
         return self.tip()[0] >= node_height
+
+    def watch_deposits(self) -> None:
+        """A network without `[rules]` stores only the hash of a deposit's output."""
+        query = (
+            "SELECT recipient, (SELECT openfield FROM transactions WHERE block_height = deposit.block_height "
+            "AND address = deposit.recipient AND operation = 'hypernode:register') "
+            "FROM transactions AS deposit WHERE operation = 'deposit'"
+        )
+        for owner, data in self.db.execute(query):
+            if output := OUTPUT_IN_DATA.search(data or ""):
+                self.sieve.watch(output[1], int(output[2]))
+            else:
+                self.sieve.owners.add(owner)
 
     def fetch_earlier_marks(self, pruned_below: int) -> bool:
         """Adds the marks of some blocks that release 0.5.0 has written. Returns whether the node has no more."""
@@ -170,7 +186,7 @@ class Ledger:
             # More gives no more weight, and hypernode takes a huge amount for damage.
             amount = Decimal(min(transaction["vout"][vout]["value"], WEIGHT_MAX * self.network.collateral))
             self.add_row(block, "deposit", recipient=owner, amount=f"{amount:.8f}")
-            self.owners.add(owner)
+            self.sieve.watch(txid, vout)
             if self.network.has_rules:
                 data += f",output={txid}:{vout}"
         self.add_row(block, "hypernode:register", sender=owner, data=data)
