@@ -46,13 +46,17 @@ class IdleRun(unittest.TestCase):
         self.assertTrue(self.has_run_listed_coins())
         self.assertIn(self.coin.collateral, self.coin.wallet.locks)
 
+    def test_reorganisation_needs_a_list(self):
+        self.coin.reorganise()
+        self.assertTrue(self.has_run_listed_coins())
+
     def test_coins_are_listed_once_a_day(self):
         with patch("hypernode_wallet.payers.balance.time.time", return_value=time.time() + 86_400):
             self.assertTrue(self.has_run_listed_coins())
 
     def test_damaged_listing_is_replaced(self):
         status = json.loads(self.status.read_text())
-        for listing in "text", {"block": 1}, status["listing"] | {"withheld": "NaN"}:
+        for listing in "text", {"height": 1}, status["listing"] | {"withheld": "NaN"}:
             self.status.write_text(json.dumps(status | {"listing": listing}))
             self.assertTrue(self.has_run_listed_coins())
 

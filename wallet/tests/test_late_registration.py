@@ -5,6 +5,7 @@ from decimal import Decimal
 from unittest.mock import patch
 
 from hypernode_wallet.base.common import Failure
+from hypernode_wallet.base.registration import show_node
 from hypernode_wallet.coin.fees import Fees, estimate_rate, raise_fee
 from hypernode_wallet.coin.rpc import RpcFailure, Unavailable
 from model import events
@@ -31,7 +32,8 @@ class Repeating(unittest.TestCase):
 
     def test_waiting_transaction_gets_a_child_from_its_change_and_never_from_a_collateral(self):
         for command, options, txid, coins in self.each_command():
-            self.assertRaisesRegex(Failure, f"{txid} .*{FIRST} already, and waits .*--raise-fee", command, **options)
+            problem = f"{txid} .* {show_node(FIRST)} already, and waits .*--raise-fee"
+            self.assertRaisesRegex(Failure, problem, command, **options)
             with patch("hypernode_wallet.holder.attempts.raise_fee", return_value="child") as send_child:
                 result = command(fees=RAISE, **options)
             self.assertEqual((result["transaction"], result["raised_by"]), (txid, "child"))

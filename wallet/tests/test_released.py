@@ -82,6 +82,8 @@ class RecordedNode(FakeNode):
             "getrawmempool": lambda: [decoded[signed]["txid"] for signed in self.sent],
             "sendrawtransaction": send,
             "getwalletinfo": dict,
+            "getblockcount": lambda: max(hashes),
+            "getbalance": lambda: 0,
             "listunspent": lambda *_: [],
             "listlockunspent": list,
             "listsinceblock": lambda *_: {"transactions": []},

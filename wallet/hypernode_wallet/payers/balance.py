@@ -30,27 +30,28 @@ def read_balance(network: Network, rpc: Rpc, listing: Json | None) -> Balance:
         with suppress(ArithmeticError, KeyError, RpcFailure, TypeError, ValueError):
             coins = rpc.call("getbalance") - Decimal(listing["withheld"])
             is_recent = 0 <= time.time() - listing["listed_at"] < LISTING_SECONDS_MAX
-            if is_recent and coins >= 0 and digest_state(rpc, listing["block"]) == listing["state"]:
+            if is_recent and coins >= 0 and digest_state(rpc, listing["height"]) == listing["state"]:
                 return Balance(coins, listing)
     return list_anew(network, rpc)
 
 
 def list_anew(network: Network, rpc: Rpc) -> Balance:
-    block = rpc.call("getblockhash", rpc.call("getblockcount"))
-    state = digest_state(rpc, block)
+    height = rpc.call("getblockcount")
+    state = digest_state(rpc, height)
     total = rpc.call("getbalance")
     coins = sum(list_free_coins(network, rpc).values(), Decimal(0))
 
     # The two sums must be of the same moment. If the listing has locked a collateral, the next run lists again.
-    if rpc.call("getbalance") != total or digest_state(rpc, block) != state:
+    if rpc.call("getbalance") != total or digest_state(rpc, height) != state:
         return Balance(coins)
-    listing = {"withheld": f"{total - coins:.8f}", "block": block, "state": state, "listed_at": int(time.time())}
+    listing = {"withheld": f"{total - coins:.8f}", "height": height, "state": state, "listed_at": int(time.time())}
     return Balance(coins, listing)
 
 
-def digest_state(rpc: Rpc, block: str) -> str:
-    """Covers the wallet's name, its locks, and all transactions but rewards that are unmined or after this block."""
-    facts = {f"wallet {name_of(rpc)}"}
+def digest_state(rpc: Rpc, height: int) -> str:
+    """Covers a block, the wallet's name and locks, and its later or unmined transactions other than rewards."""
+    block = rpc.call("getblockhash", height)
+    facts = {f"block {block}", f"wallet {name_of(rpc)}"}
     facts |= {f"lock {sorted(lock.items())}" for lock in rpc.call("listlockunspent")}
     for entry in rpc.call("listsinceblock", block)["transactions"]:
         if entry["category"] not in REWARD_CATEGORIES:
