@@ -71,17 +71,19 @@ impl Members {
         ctx: &mut EventContext,
         replica: &mut Replica,
         connections: &mut Connections,
-        watchers: Vec<PublicKey>,
+        mut watchers: Vec<PublicKey>,
     ) {
         if replica.is_membership_by_vote() {
             return;
         }
 
         // Until it has found a member, a node fetches the chain from its readers.
-        let wants_all_readers =
-            replica.member_peers().next().is_none() || self.inquiry.wants_readers(ctx.now.mono);
-        let wanted =
-            if wants_all_readers { WantedReaders::All } else { WantedReaders::These(watchers) };
+        let wanted = if replica.member_peers().next().is_none() {
+            WantedReaders::All
+        } else {
+            watchers.extend(self.inquiry.readers_to_visit(ctx.now.mono));
+            WantedReaders::These(watchers)
+        };
         self.registry.settle(ctx, replica, &self.ledger, connections.address_book(), wanted);
 
         let agreed = self.registry.newest_agreed(replica.voting_round(ctx.now));

@@ -9,6 +9,10 @@
 //! A reader cannot hold connections with all boards, so a board only visits it: often when its
 //! owner has just begun to wait, and ever more rarely after that.
 //!
+//! A member hardly ever has news, so at its slowest pace it asks only a *sample* of its readers,
+//! which take turns. If they say anything new, or do not answer, it asks all at once. So news comes
+//! as soon as it would from all. A reader that hides it only delays it until the next one's turn.
+//!
 //! Members tell only each other where they see them. So a node that is no member yet also asks the
 //! peers that it has dialled, to learn which IP to register.
 //!
@@ -16,7 +20,7 @@
 //! and at least two if we have several readers. A report can announce that a registration will end,
 //! but only a seal makes a node a member or ends that.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 
@@ -40,7 +44,7 @@ const ASK_INTERVAL_MAX_MS: u64 = 15_000;
 const ASK_OTHERS_INTERVAL_MS: u64 = 3_600_000;
 /// The readers are visited once a round, and at least this often. The three limits are for a
 /// member, for a node that is not a member, and for a node whose owner has just begun to wait.
-const REFRESH_MEMBER_MS: u64 = 15 * 60_000;
+pub(crate) const REFRESH_MEMBER_MS: u64 = 15 * 60_000;
 const REFRESH_IDLE_MS: u64 = 5 * 60_000;
 const REFRESH_WAITING_MS: u64 = 30_000;
 /// The pause between visits is the time that the owner has waited, divided by this. Otherwise
@@ -48,6 +52,10 @@ const REFRESH_WAITING_MS: u64 = 30_000;
 const WAIT_PER_PAUSE: u64 = 6;
 /// A visit ends after this time even without agreement, or all boards would crowd the last reader.
 const VISIT_MAX_MS: u64 = 30_000;
+/// A sample has one in so many readers. Two samples in a row then make a majority.
+const READERS_PER_SAMPLED: usize = 3;
+/// If a sample has not confirmed our report after this time, all readers are visited.
+const SAMPLE_WAIT_MS: u64 = 10_000;
 /// A report expires this long after a second refresh was expected. Dialling again takes time.
 const EXPIRY_GRACE_MS: u64 = 20_000;
 /// What an answer is charged to the peer's budget, in bytes. A stranger gets ten a second.
@@ -69,6 +77,8 @@ pub(crate) struct Inquiry {
     network: Rc<Network>,
     own_address: Address,
     readers: Vec<PublicKey>,
+    /// The readers that were in a sample, and have sent no report since.
+    awaited: BTreeSet<PublicKey>,
     intended: IntendedRegistration,
     question: Question,
     /// The connected peers that we have asked.
@@ -79,8 +89,8 @@ pub(crate) struct Inquiry {
     agreed: Option<(Lifetime, LedgerView)>,
     /// The IP at which each reader and each connected peer has seen us.
     seen_at: BTreeMap<PublicKey, Ipv4Addr>,
-    /// When the last visit began. `None` while we need no report.
-    visit_began_at: Option<Monotonic>,
+    /// The last visit. `None` while we need no report.
+    visit: Option<Visit>,
     /// When the node last started, got a new setting, or saw news about itself in the ledger.
     /// `None` until the next tick.
     owner_waits_since: Option<Monotonic>,
@@ -93,6 +103,12 @@ pub(crate) struct Inquiry {
     /// `tick` has no work before this time, unless the number of peers has changed.
     next_tick_at: Monotonic,
     peer_count: usize,
+}
+
+struct Visit {
+    began_at: Monotonic,
+    /// The only readers that are visited. `None` if all are.
+    sample: Option<Vec<PublicKey>>,
 }
 
 struct Asked {
@@ -110,8 +126,15 @@ struct Lifetime {
 }
 
 impl Lifetime {
+    /// Whether the report came at a member's slowest pace, at which samples renew it.
+    fn is_sampled(self) -> bool {
+        self.refresh_ms == REFRESH_MEMBER_MS
+    }
+
     fn end(self) -> Monotonic {
-        self.received_at.plus(2 * self.refresh_ms + EXPIRY_GRACE_MS)
+        // Samples take one refresh longer to renew a majority.
+        let refreshes = if self.is_sampled() { 3 } else { 2 };
+        self.received_at.plus(refreshes * self.refresh_ms + EXPIRY_GRACE_MS)
     }
 }
 
@@ -122,6 +145,16 @@ struct Received {
     is_fresh: Option<bool>,
     /// When the height in this reader's reports last grew.
     growth: Growth,
+}
+
+impl Received {
+    /// Whether this report says nothing new beside `view`, except that the ledger has grown.
+    fn confirms(&self, view: &LedgerView) -> bool {
+        self.report.question == view.report.question
+            && self.report.facts == view.report.facts
+            && self.report.balance == view.report.balance
+            && self.is_fresh == view.is_fresh
+    }
 }
 
 impl Inquiry {
@@ -135,8 +168,9 @@ impl Inquiry {
             reports: BTreeMap::new(),
             agreed: None,
             readers: Vec::new(),
+            awaited: BTreeSet::new(),
             seen_at: BTreeMap::new(),
-            visit_began_at: None,
+            visit: None,
             owner_waits_since: None,
             last_seen_height: None,
             is_member: false,
@@ -156,7 +190,7 @@ impl Inquiry {
         self.intended = intended;
         self.times_intended = self.times_intended.saturating_add(1);
         self.owner_waits_since = None;
-        self.visit_began_at = None;
+        self.visit = None;
         self.next_tick_at = Monotonic(0);
     }
 
@@ -169,14 +203,22 @@ impl Inquiry {
     pub(crate) fn set_readers(&mut self, readers: Vec<PublicKey>) {
         if readers != self.readers {
             self.readers = readers;
+            self.awaited.clear();
             self.reports = BTreeMap::new();
             self.agreed = None;
         }
     }
 
-    /// Whether the readers should be connected now.
-    pub(crate) fn wants_readers(&self, now: Monotonic) -> bool {
-        self.visit_began_at.is_some_and(|at| now.since(at) < VISIT_MAX_MS) && self.needs_report(now)
+    /// The readers that should be connected now.
+    pub(crate) fn readers_to_visit(&self, now: Monotonic) -> &[PublicKey] {
+        let Some(visit) = &self.visit else { return &[] };
+        if now.since(visit.began_at) >= VISIT_MAX_MS || !self.needs_report(now) {
+            return &[];
+        }
+        match &visit.sample {
+            Some(sample) if self.may_sample(now) => sample,
+            Some(_) | None => &self.readers,
+        }
     }
 
     /// The report of our own ledger, or that of the readers if ours is missing or further behind.
@@ -333,6 +375,7 @@ impl Inquiry {
         let is_fresh = growth.is_fresh(&report.tip, now, self.network.clock.round_ms());
         let lifetime = Lifetime { received_at: now.mono, refresh_ms: self.refresh_ms(now.mono) };
         self.reports.insert(reader, Received { lifetime, report, is_fresh, growth });
+        self.awaited.remove(&reader);
 
         let Some((lifetime, view)) = self.find_agreement(now.mono) else { return };
         if self.agreed.as_ref().is_some_and(|(_, old)| old.report.facts != view.report.facts) {
@@ -384,18 +427,80 @@ impl Inquiry {
         self.owner_waits_since.get_or_insert(now);
         let pause_ms = self.refresh_ms(now).min(REFRESH_IDLE_MS);
         if has_fresh_ledger || !self.needs_report(now) {
-            self.visit_began_at = None;
-        } else if self.visit_began_at.is_none_or(|at| now.since(at) >= pause_ms) {
-            self.visit_began_at = Some(now);
+            self.visit = None;
+            return;
         }
+
+        let Some(visit) = &self.visit else {
+            let sample = self.take_sample(now);
+            self.visit = Some(Visit { began_at: now, sample });
+            return;
+        };
+        let lasted_ms = now.since(visit.began_at);
+        let has_sample_failed =
+            visit.sample.is_some() && (lasted_ms >= SAMPLE_WAIT_MS || !self.may_sample(now));
+        if has_sample_failed || lasted_ms >= pause_ms {
+            self.visit = Some(Visit { began_at: now, sample: None });
+        }
+    }
+
+    /// The readers whose reports are the oldest, if it is enough to ask them. One that has missed
+    /// its turn is asked again beside them, and no longer holds up a visit.
+    fn take_sample(&mut self, now: Monotonic) -> Option<Vec<PublicKey>> {
+        if !self.may_sample(now) {
+            return None;
+        }
+        let mut next = self.readers.clone();
+        next.retain(|reader| !self.awaited.contains(reader));
+        next.sort_by_key(|reader| Some(self.reports.get(reader)?.lifetime.received_at));
+        next.truncate(self.sample_size());
+
+        self.awaited.extend(next);
+        Some(self.awaited.iter().copied().collect())
+    }
+
+    fn sample_size(&self) -> usize {
+        self.readers.len().div_ceil(READERS_PER_SAMPLED)
+    }
+
+    /// Whether we are at a member's slowest pace, and nothing has lately contradicted our report.
+    fn may_sample(&self, now: Monotonic) -> bool {
+        let Some((lifetime, view)) = &self.agreed else { return false };
+        lifetime.is_sampled()
+            && now <= lifetime.end()
+            && self.refresh_ms(now) == REFRESH_MEMBER_MS
+            && self.is_complete(view)
+            && self.latest_reports(now).all(|received| received.confirms(view))
+    }
+
+    /// The reports that have come within a member's longest pause.
+    fn latest_reports(&self, now: Monotonic) -> impl Iterator<Item = &Received> {
+        let reports = self.reports.values();
+        reports.filter(move |received| now.since(received.lifetime.received_at) < REFRESH_MEMBER_MS)
     }
 
     fn needs_report(&self, now: Monotonic) -> bool {
         let Some((lifetime, view)) = &self.agreed else { return true };
-        now.since(lifetime.received_at) >= self.refresh_ms(now).min(lifetime.refresh_ms)
-            || view.report.question != self.question
-            || (!self.is_member && !view.is_balance_agreed)
-            || view.is_fresh.is_none()
+        if !self.is_complete(view) {
+            return true;
+        }
+        let age_ms = now.since(lifetime.received_at);
+        if age_ms < self.refresh_ms(now).min(lifetime.refresh_ms) {
+            return false;
+        }
+
+        // A sample stands in for the majority, but only for one more pause.
+        let is_confirmed = age_ms < 2 * REFRESH_MEMBER_MS
+            && self.may_sample(now)
+            && self.latest_reports(now).count() >= self.sample_size();
+        !is_confirmed
+    }
+
+    /// Whether the readers have agreed on all that we want to know.
+    fn is_complete(&self, view: &LedgerView) -> bool {
+        view.report.question == self.question
+            && (self.is_member || view.is_balance_agreed)
+            && view.is_fresh.is_some()
     }
 
     fn refresh_ms(&self, now: Monotonic) -> u64 {

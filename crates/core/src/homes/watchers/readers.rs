@@ -5,7 +5,7 @@
 //! like any member, so they know who is away.
 //!
 //! A board is seldom connected with its readers, but it visits them (§25). Its request goes with a
-//! visit once in a round, and the reader confirms it by saying what it can send. A change causes a
+//! visit at least once in a round, and the reader confirms it by saying what it can send. A change causes a
 //! visit at once.
 //!
 //! A database may still name any members, whom release 0.7.0 has chosen. These *inherited* watchers
@@ -22,11 +22,14 @@ use crate::types::watch::{Sending, WATCHERS_MAX, WatcherAssignment};
 
 /// How many readers must have confirmed before the inherited watchers go.
 const CONFIRMATIONS_NEEDED: usize = 2;
-/// The request is renewed after a round, or after this time if that is shorter. So a reader that has
-/// lost its database watches everybody again within an hour.
-const RENEWAL_MS_MAX: u64 = 45 * 60_000;
-/// An answer counts for two renewals, and for this time in which the next visit comes.
-const VISIT_INTERVAL_MS: u64 = 20 * 60_000;
+/// A visit renews the request after a round, or after this time if that is shorter. The next visit
+/// may be 45 minutes away, and a reader that has lost its database must watch everybody again within
+/// an hour.
+const RENEWAL_MS_MAX: u64 = 16 * 60_000;
+/// An answer counts for two rounds, or for this time if that is shorter.
+const ANSWER_LIFETIME_MS_MAX: u64 = 90 * 60_000;
+/// After that, the next visit gets this long to bring a new answer.
+const ANSWER_GRACE_MS: u64 = 20 * 60_000;
 /// We try for this long to hand over a change. After that it goes with the next ordinary visit.
 const VISIT_MS_MAX: u64 = 30_000;
 
@@ -46,7 +49,7 @@ pub(super) struct ReaderWatchers {
     stored: WatcherAssignment,
     is_reviewed: bool,
     was_alone: bool,
-    renewal_ms: u64,
+    round_ms: u64,
 }
 
 struct Reader {
@@ -86,7 +89,7 @@ impl ReaderWatchers {
             stored,
             is_reviewed: false,
             was_alone: false,
-            renewal_ms: round_ms.min(RENEWAL_MS_MAX),
+            round_ms,
         }
     }
 
@@ -249,8 +252,9 @@ impl ReaderWatchers {
     }
 
     fn is_silent(&self, reader: &Reader, presence: &Presence, now: Monotonic) -> bool {
+        let lifetime_ms = (2 * self.round_ms).min(ANSWER_LIFETIME_MS_MAX);
         presence.away(&reader.key).is_some()
-            || now.since(reader.answered_at) > 2 * self.renewal_ms + VISIT_INTERVAL_MS
+            || now.since(reader.answered_at) > lifetime_ms + ANSWER_GRACE_MS
     }
 
     /// Our request has changed, so all readers are visited.
@@ -304,7 +308,7 @@ impl ReaderWatchers {
         }
         let Some(contact) = &own.contact else { return false };
 
-        let is_stale = now.since(reader.answered_at) >= self.renewal_ms;
+        let is_stale = now.since(reader.answered_at) >= self.round_ms.min(RENEWAL_MS_MAX);
         let reaches_contact = reader.answer.is_some_and(|sending| sending.reaches(contact));
         is_stale || (own.watchers.contains(key) && !reaches_contact)
     }
