@@ -23,6 +23,7 @@ mod reader;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use super::inquiry::REFRESH_MEMBER_MS;
 use super::ledger::{LedgerFollower, RegistryLookup};
 use super::own_readings::{OwnReadings, reading_rounds};
 use crate::contract::event::PeerId;
@@ -31,7 +32,7 @@ use crate::contract::registry_status::ReaderStatus;
 use crate::p2p::peers::Peers;
 use crate::rules::sealed::Anchor;
 use crate::types::checkpoint::Registered;
-use crate::types::clock::{Monotonic, Round};
+use crate::types::clock::{Clock, Monotonic, Round};
 use crate::types::hash::Hash;
 use crate::types::key::PublicKey;
 use crate::types::message::compact::RegistryChanges;
@@ -41,6 +42,9 @@ use reader::Reader;
 
 /// How long the first reader gets to send a registry, unless a quarter of a slot is less.
 const REGISTRY_WAIT_MS: u64 = 5_000;
+/// A reader that has named the next registry already is visited so much later than the others.
+/// They have nearly always confirmed it by then, which saves that visit.
+const CONFIRMATION_WAIT_MS: u64 = 30_000;
 
 /// What our readers have said, and the registries on which they agree.
 #[derive(Default)]
@@ -232,8 +236,11 @@ impl Readers {
         &self,
         present: Round,
         turn: Monotonic,
-        retry_ms: u64,
+        clock: &Clock,
     ) -> impl Iterator<Item = (&LedgerReader, Monotonic)> {
+        let retry_ms = clock.slot_ms;
+        // In shorter rounds no reader is asked before the others, and there is no time to spare.
+        let are_readers_sampled = clock.round_ms() >= REFRESH_MEMBER_MS;
         let is_known = self.registry_of(present.next()).is_some();
         // A node that knows nothing recent, such as one that has just started, does not wait.
         let turn = if self.registry_of(present).is_some() { turn } else { Monotonic(0) };
@@ -241,6 +248,8 @@ impl Readers {
             if !is_known && (reader.is_sending_registry() || reader.may_be_asked()) {
                 return Some((&reader.named, Monotonic(0)));
             }
+            let may_wait = are_readers_sampled && reader.digest_of(present.next()).is_some();
+            let turn = if may_wait { turn.plus(CONFIRMATION_WAIT_MS) } else { turn };
             let at = match reader.last_contact {
                 Some((round, _)) if is_known && round == present => return None,
                 Some((_, at)) => turn.max(at.plus(retry_ms)),
@@ -335,5 +344,36 @@ mod tests {
         readers.on_changes(third, reading.registry, &changes, sealed);
         assert_eq!((tick(&mut readers, 99), readers.due()), (Vec::new(), None));
         assert!(readers.registry_of(Round(2)).is_some());
+    }
+
+    #[test]
+    fn reader_that_has_named_the_next_registry_is_visited_only_if_no_other_confirms_it() {
+        let chain = ChainBuilder::new(fixture::coin_network(5, &[]));
+        let named = [2, 3, 4].map(|member| LedgerReader {
+            key: fixture::key(member).public(),
+            host: HostPort::Ip(fixture::endpoint(member)),
+        });
+        let mut readers = Readers::default();
+        readers.set(&named);
+
+        let registry = registry_digest(&[]);
+        let hear = |readers: &mut Readers, position: usize, round: Round| {
+            let reading = |round| Reading { round, height: 1, block: None, registry };
+            readers.on_readings(&named[position].key, &[round, round.next()].map(reading));
+            readers.readers[position].last_contact = Some((round, Monotonic(0)));
+            readers.count_readings(round);
+            readers.add_registry_if_agreed(registry, Vec::new());
+        };
+        let turn = Monotonic(1_000_000);
+        let times = |readers: &Readers| {
+            Vec::from_iter(readers.visits(Round(2), turn, &chain.network.clock).map(|(_, at)| at))
+        };
+
+        (0..3).for_each(|position| hear(&mut readers, position, Round(1)));
+        hear(&mut readers, 0, Round(2));
+        assert_eq!(times(&readers), [turn.plus(CONFIRMATION_WAIT_MS), turn, turn]);
+
+        hear(&mut readers, 1, Round(2));
+        assert_eq!(times(&readers), [turn], "each reader is still heard in each round");
     }
 }

@@ -204,14 +204,14 @@ impl RegistryTracker {
         }
 
         let first_visit_at = visiting_time(replica, round, ctx.now);
-        let slot_ms = replica.network.clock.slot_ms;
-        let visit_times = self.readers.visits(round, first_visit_at, slot_ms).map(|(_, at)| at);
+        let clock = &replica.network.clock;
+        let visit_times = self.readers.visits(round, first_visit_at, clock).map(|(_, at)| at);
         self.next_visit_at = visit_times.chain(self.readers.due()).filter(|at| *at > now).min();
 
         let to_dial = self.readers.list().filter(|reader| match &inputs.wanted {
             WantedReaders::All => true,
             WantedReaders::These(keys) => {
-                let mut visits = self.readers.visits(round, first_visit_at, slot_ms);
+                let mut visits = self.readers.visits(round, first_visit_at, clock);
                 keys.contains(&reader.key)
                     || visits.any(|(visited, at)| visited == *reader && at <= now)
             }
