@@ -9,7 +9,7 @@ use hypernode_core::types::message::PeerMessage;
 use hypernode_core::types::message::compact::CompactMessage;
 use hypernode_core::types::message::reading::ReadingMessage;
 
-use super::closed_crowd::launch;
+use super::closed_crowd::{launch, launch_with_slots};
 use super::stage::{SERVERS, Stage};
 use crate::honest_network::all_sealed_round;
 
@@ -82,6 +82,26 @@ fn visits_carry_only_questions_and_a_new_registry_travels_as_its_changes() {
     assert!(changes >= MEMBERS - SERVERS - 1, "{changes}");
     assert_eq!(count(&all, is_registry_part), 0);
     stage.check();
+}
+
+#[test]
+fn boards_visit_half_as_often_in_long_rounds_and_hear_of_a_sale_as_soon() {
+    const BOARDS: usize = 17;
+    const QUARTER_HOUR_MS: u64 = 15 * 60_000;
+    let mut stage = launch_with_slots("samples", SERVERS + BOARDS, 12, 1, QUARTER_HOUR_MS);
+
+    // Four visits an hour to each of three readers would be twelve.
+    let all = stage.overhear(1);
+    let visits = count(&all, |frame| *frame == PeerMessage::Compact(CompactMessage::Visit));
+    assert!((BOARDS..=6 * BOARDS).contains(&visits), "{visits} visits in an hour");
+    stage.assert_all_are_well();
+
+    let sellers = 15..19;
+    sellers.clone().for_each(|host| stage.world.ledger.sell(host));
+    stage.run_for(QUARTER_HOUR_MS + 60_000);
+    for host in sellers {
+        assert!(stage.reason_codes(host).contains(&"registration_ended".into()), "host {host}");
+    }
 }
 
 #[test]
