@@ -16,6 +16,7 @@
 //! May import: `alerts`, `update`.
 
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::time::Instant;
 
 use hypernode_cli_support::error::{CommandError, CommandResult};
@@ -24,6 +25,7 @@ use hypernode_cli_support::input::config::Layers;
 use hypernode_core::types::clock::{Monotonic, Timestamp};
 use hypernode_core::types::watch::Delivery;
 use hypernode_node::host::clock::SystemClock;
+use hypernode_node::host::worker;
 use hypernode_node::outbound::instant;
 use hypernode_node::settings::SettingKey;
 use smol::future::FutureExt;
@@ -126,7 +128,6 @@ impl WatchService {
     }
 
     /// Polls the node until an error occurs, and passes each new message to `print`.
-    #[allow(clippy::disallowed_methods, reason = "a poll blocks")]
     pub fn run(mut self, api: ApiClient, config: Option<PathBuf>, print: Print) -> CommandResult {
         let mut poller = Poller::new(api.clone());
         poller.has_unreported_loss = self.dispatcher.was_memory_lost();
@@ -139,14 +140,14 @@ impl WatchService {
             let request = self.dispatcher.prepare_poll(self.uptime());
             let sender = self.courier.as_ref().map(|courier| courier.sender.clone());
             let config = config.clone();
-            let mut poll = smol::unblock(move || {
+            let mut poll = pin!(worker::run(move || {
                 let checks = sender.as_ref().map(|sender| sender as &dyn SenderChecks);
                 let mut result = poller.poll(request, checks, SystemClock::start().now().wall);
                 if let Ok((facts, _)) = &mut result {
                     facts.add_machine_conditions(config.as_deref());
                 }
                 (result, poller)
-            });
+            }));
             let result: PollResult;
             (result, poller) = loop {
                 if let Some(done) = self.serve_once(&mut poll, print)? {

@@ -19,6 +19,7 @@ use hypernode_monitors::definition::Check;
 use hypernode_monitors::probe::{
     Alert, AlertEvent, Outcome, Probe, ProbeError, RUNNING_PROBES_MAX, Work, WorkRequest,
 };
+use hypernode_node::host::worker;
 use hypernode_node::outbound::{instant, until};
 use hypernode_services::alerts::message::{Envelope, Event, OwnerMessage, Source};
 use hypernode_services::alerts::queue::QUEUED_MAX;
@@ -182,11 +183,10 @@ impl MonitorWorker {
         }
     }
 
-    #[allow(clippy::disallowed_methods, reason = "the client of the API blocks")]
     async fn post(&self, request: WorkRequest) -> Result<Work, CommandError> {
         let request = WorkRequest { is_fallback: self.is_fallback, ..request };
         let client = Arc::clone(&self.api);
-        api::parse(&smol::unblock(move || client.post("/v1/probes", &request)).await?)
+        api::parse(&worker::run(move || client.post("/v1/probes", &request)).await?)
     }
 }
 

@@ -12,6 +12,7 @@ use hypernode_core::types::endpoint::{Endpoint, Family, is_public};
 use hypernode_core::types::host_port::is_home_name;
 
 use super::until;
+use crate::host::worker;
 use crate::net::discovery::route::local_ip;
 
 /// The most addresses of each family that are tried, so that one name cannot cause a port scan.
@@ -55,7 +56,7 @@ pub async fn resolve(
         Err(_) if matches!(allowed, Allowed::OutsideHome(_)) && is_home_name(host) => {
             return Err(HostError::Private);
         }
-        Err(_) => until(deadline, async_net::resolve((host, port)))
+        Err(_) => until(deadline, worker::look_up(host, port))
             .await
             .and_then(Result::ok)
             .filter(|found| !found.is_empty())

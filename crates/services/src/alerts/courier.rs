@@ -2,6 +2,7 @@
 
 use hypernode_cli_support::text::output::print_stderr;
 use hypernode_core::types::text::plain;
+use hypernode_node::host::worker;
 use smol::channel::{self, Receiver};
 
 use super::delivery::SendResult;
@@ -22,16 +23,15 @@ impl Courier {
         Courier { sender, report_end, ended }
     }
 
-    #[allow(clippy::disallowed_methods, reason = "a slow server must not delay other work")]
     pub(crate) fn start(&self, envelope: Envelope) {
         let sender = self.sender.clone();
         let report_end = self.report_end.clone();
-        smol::unblock(move || {
+        worker::detach(move || {
             let result = sender.send(&envelope);
             log_attempt(&envelope, &result);
-            report_end.send_blocking((envelope, result)).is_ok()
-        })
-        .detach();
+            // Sending fails only when the service has ended.
+            let _ = report_end.send_blocking((envelope, result));
+        });
     }
 
     /// Waits until an attempt has ended.

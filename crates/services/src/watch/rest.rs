@@ -10,6 +10,7 @@ use hypernode_cli_support::error::CommandError;
 use hypernode_cli_support::input::api::ApiClient;
 use hypernode_core::types::clock::Monotonic;
 use hypernode_node::host::clock::sleep;
+use hypernode_node::host::worker;
 use smol::Timer;
 use smol::channel::{self, Receiver};
 use smol::future::FutureExt;
@@ -76,10 +77,9 @@ impl Rest {
 impl Changes {
     /// Follows the node's health until the process ends. A stream that breaks counts as a change, so
     /// the service polls as usual while the node is down.
-    #[allow(clippy::disallowed_methods, reason = "the client of the API blocks")]
     pub(super) fn follow(api: ApiClient, sends_alerts: bool) -> Changes {
         let (wake, changes) = channel::bounded(1);
-        smol::unblock(move || {
+        worker::detach(move || {
             while !wake.is_closed() {
                 let mut last_digest = None;
                 let _: CommandError = api.follow_health(REST_SECONDS, sends_alerts, |event| {
@@ -94,8 +94,7 @@ impl Changes {
                 let _ = wake.try_send(());
                 sleep(POLL_INTERVAL);
             }
-        })
-        .detach();
+        });
         Changes(changes)
     }
 

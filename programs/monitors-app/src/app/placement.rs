@@ -11,6 +11,7 @@ use hypernode_core::types::endpoint::is_public;
 use hypernode_http::timeout;
 use hypernode_monitors::definition::{Definition, MonitorId};
 use hypernode_monitors::file::Change;
+use hypernode_node::host::worker::look_up;
 use hypernode_node::http::api::{ApiError, NodeHandle};
 use smol::{LocalExecutor, Timer};
 
@@ -26,7 +27,7 @@ pub(super) async fn is_at_home(definition: &Definition) -> Option<bool> {
         return Some(true);
     }
     let Some(host) = definition.check.host() else { return Some(false) };
-    let lookup = async_net::resolve((host.as_str(), 0));
+    let lookup = look_up(host.as_str(), 0);
     let Some(Ok(addresses)) = timeout(LOOKUP_TIMEOUT, lookup).await else { return None };
     if addresses.is_empty() {
         return None;

@@ -11,6 +11,7 @@ use hypernode_core::types::host_port::is_home_name;
 use hypernode_monitors::definition::RecordType;
 use hypernode_monitors::probe::{Outcome, ProbeError, TargetError};
 use hypernode_node::host::random;
+use hypernode_node::host::worker::look_up;
 use hypernode_node::outbound::guard::{Allowed, is_on_internet, refuse_own_home, wildcard_for};
 use hypernode_node::outbound::{instant, until};
 use simple_dns::rdata::RData;
@@ -180,7 +181,7 @@ async fn resolvers() -> Vec<SocketAddr> {
     let mut servers = Vec::new();
     for address in named.take(RESOLVERS_MAX) {
         // Only the C library can parse an address with an interface, such as `fe80::1%eth0`.
-        servers.extend(async_net::resolve((address, DNS_PORT)).await.unwrap_or_default());
+        servers.extend(look_up(address, DNS_PORT).await.unwrap_or_default());
     }
     if servers.is_empty() { vec![(Ipv4Addr::LOCALHOST, DNS_PORT).into()] } else { servers }
 }

@@ -2,7 +2,7 @@
 //!
 //! Only the C library knows all the ways in which a machine finds names: `/etc/hosts`, DNS, mDNS.
 //! Its `getaddrinfo` blocks, for half a minute if the name server is silent, and cannot be
-//! cancelled. So `async-net` runs each lookup on a thread, which ends soon afterwards. A hostile
+//! cancelled. So each lookup runs on a thread of its own (`host/worker.rs`). A hostile
 //! member can give names whose server never answers. It gets one lookup at a time, and the
 //! operator's names never wait for it.
 
@@ -14,6 +14,8 @@ use hypernode_core::types::host_port::HostName;
 use hypernode_core::types::key::PublicKey;
 use smol::channel::Sender;
 use smol::{LocalExecutor, Task};
+
+use crate::host::worker;
 
 /// The most lookups under way for members. Those for the operator are limited by the length of
 /// `peers`.
@@ -52,7 +54,7 @@ impl Resolver {
 }
 
 async fn look_up(name: HostName, results: Sender<Discovery>) {
-    let found = async_net::resolve((name.as_str(), 0)).await;
+    let found = worker::look_up(name.as_str(), 0).await;
     log::debug!("lookup of {}: {found:?}", name.as_str());
     let ips = found.into_iter().flatten().map(|address| address.ip().to_canonical()).collect();
     // Sending fails only when the driver has stopped.
