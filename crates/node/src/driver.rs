@@ -141,7 +141,8 @@ pub fn run_node(launch: Launch, reload: Reload) -> Result<AfterStop, RunError> {
         None => Tie::None,
     };
     let mut signals = ControlSignals::new().map_err(RunError::System)?;
-    if launch.settings.network.source == Source::Ledger {
+    let is_coin = launch.settings.network.source == Source::Ledger;
+    if is_coin {
         allocator::map_large_blocks();
     }
 
@@ -164,7 +165,15 @@ pub fn run_node(launch: Launch, reload: Reload) -> Result<AfterStop, RunError> {
     // As a task, the driver takes turns with the connections inside the executor. As the main
     // future, it would make a system call for each turn.
     let driver = executor.spawn(drive_node(launch, reload, Rc::clone(&executor), control));
-    smol::block_on(executor.run(driver))
+
+    // Under `smol::block_on` this thread watches the sockets itself, which is quickest. But the
+    // reactor's thread then naps ten times after each event. A coin's events are rare and not urgent,
+    // so there that thread does the watching.
+    if is_coin {
+        smol::future::block_on(executor.run(driver))
+    } else {
+        smol::block_on(executor.run(driver))
+    }
 }
 
 /// Runs a node on an executor until `control` asks it to stop or is closed.

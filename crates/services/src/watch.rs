@@ -201,7 +201,8 @@ impl WatchService {
             }
         };
         let ready = async { Wakeup::Ready(wanted.await) };
-        match smol::block_on(future::or(attempt, future::or(alert, ready))) {
+        // With `smol::block_on`, the reactor's thread would nap ten times after each event.
+        match future::block_on(future::or(attempt, future::or(alert, ready))) {
             Wakeup::Ready(value) => return Ok(Some(value)),
             Wakeup::SideAlert(alert) => self.send_alert(alert, print)?,
             Wakeup::AttemptEnded(attempt) => self.finish_attempt(attempt),
