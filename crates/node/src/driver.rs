@@ -9,7 +9,6 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::time::Duration;
 
 use hypernode_core::contract::event::{Answer, Input, Output, Request, RequestId, StopReason};
 use hypernode_core::node::Node;
@@ -18,9 +17,9 @@ use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::{ByeReason, PeerMessage};
 use hypernode_core::types::network::Source;
+use smol::LocalExecutor;
 use smol::channel::{Receiver, Sender};
 use smol::future::{FutureExt, yield_now};
-use smol::{LocalExecutor, Timer};
 
 use super::apps::Apps;
 use super::disk::carried_evidence::CarriedEvidence;
@@ -31,6 +30,7 @@ use super::disk::sign_state_file::SignStateFile;
 use super::disk::{key_file, mount};
 use super::engine::recording::Recorder;
 use super::engine::{Engine, EngineParts, StepOutcome, random_seed};
+use super::host::alarm::Alarm;
 use super::host::allocator;
 use super::host::clock::SystemClock;
 use super::host::idle_pace::IdlePace;
@@ -233,6 +233,7 @@ pub(crate) async fn drive_node(
 
 struct Driver {
     clock: Rc<SystemClock>,
+    alarm: Alarm,
     engine: Rc<RefCell<Engine>>,
     tcp: Tcp,
     discoverer: Discoverer,
@@ -388,6 +389,7 @@ impl Driver {
 
         Ok(Driver {
             clock,
+            alarm: Alarm::default(),
             engine,
             tcp,
             discoverer,
@@ -503,10 +505,9 @@ impl Driver {
         let core_wake_at = self.engine.borrow().next_wake();
         let other_wakes = [self.service_manager.next_watchdog_ping(), self.safeguards.next_wake()];
         let wake_at = other_wakes.into_iter().flatten().fold(core_wake_at, Ord::min);
-        let wait = Duration::from_millis(wake_at.since(now));
 
         // Network input may go first if no wake-up is due, or if the last input was a wake-up.
-        let may_network_go_first = self.last_input_was_timer || !wait.is_zero();
+        let may_network_go_first = self.last_input_was_timer || now < wake_at;
         let has_local_request = !self.control.is_empty()
             || !self.submissions.is_empty()
             || !self.apps.outbox.is_empty();
@@ -534,10 +535,12 @@ impl Driver {
         };
         let wake = async {
             // A tick wakes the core too, which then learns what tasks have changed in the engine.
-            let core_is_due = async {
-                Timer::after(wait).await;
-            };
-            core_is_due.or(self.api.service.handle.ticker.due()).await;
+            let ticker = &self.api.service.handle.ticker;
+            if wake_at <= ticker.due_at() {
+                self.alarm.wait_until(self.clock.instant_of(wake_at)).or(ticker.due()).await;
+            } else {
+                ticker.due().await;
+            }
             LoopEvent::Input(Input::Wake)
         };
         let ledger = async {

@@ -3,6 +3,7 @@
 //!
 //! May import: `api_types`.
 
+pub(crate) mod alarm;
 pub(crate) mod allocator;
 pub mod card;
 pub mod child;

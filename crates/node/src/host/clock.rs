@@ -58,6 +58,11 @@ impl SystemClock {
         }
     }
 
+    /// When the monotonic clock shows this time.
+    pub(crate) fn instant_of(&self, at: Monotonic) -> Instant {
+        self.start + Duration::from_millis(at.0)
+    }
+
     /// Whether the clock is synchronised, or has been since the start. The kernel withdraws that
     /// after nine hours without a time server, although the clock is then still good enough.
     fn synchronised(&self, at: Instant, ask_system: fn() -> bool) -> bool {

@@ -67,6 +67,11 @@ impl Ticker {
         }
     }
 
+    /// The latest time at which the next tick comes.
+    pub(crate) fn due_at(&self) -> Monotonic {
+        self.due_at.get()
+    }
+
     /// Whether a tick comes within a second anyway.
     pub(crate) fn is_due_soon(&self, now: Monotonic) -> bool {
         self.due_at.get().since(now) <= BUSY_PERIOD_MS

@@ -10,11 +10,11 @@ use std::time::{Duration, Instant};
 use hypernode_core::coin::registry::ledger::{LedgerFollower, SUMMARY_BYTES_MAX};
 use hypernode_core::contract::event::Input;
 use hypernode_core::contract::ledger_news::LedgerNews;
-use smol::Timer;
 
 use super::{LedgerFile, now};
 use crate::disk::directory;
 use crate::disk::file_io::{if_found, read_up_to};
+use crate::host::alarm::Alarm;
 
 /// The name of the summary in the data directory.
 const SUMMARY_FILE: &str = "ledger.summary";
@@ -29,6 +29,7 @@ pub struct LedgerPoller {
     summary_path: PathBuf,
     poll_interval: Duration,
     next_poll_at: Instant,
+    alarm: Alarm,
     /// Whether we have already tried to give the stored summary to the core.
     has_tried_stored_summary: bool,
 }
@@ -41,6 +42,7 @@ impl LedgerPoller {
             summary_path: data_dir.join(SUMMARY_FILE),
             poll_interval: POLL_INTERVAL_MAX.min(Duration::from_millis(slot_ms / 4)),
             next_poll_at: now(),
+            alarm: Alarm::default(),
             has_tried_stored_summary: false,
         }
     }
@@ -51,7 +53,7 @@ impl LedgerPoller {
 
     /// Waits until the next poll is due.
     pub async fn wait(&self) {
-        Timer::at(self.next_poll_at).await;
+        self.alarm.wait_until(self.next_poll_at).await;
     }
 
     /// Whether the next poll is late by a whole pause.
