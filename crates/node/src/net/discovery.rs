@@ -14,9 +14,11 @@ pub mod route;
 use std::cell::Cell;
 use std::net::IpAddr;
 use std::rc::Rc;
-use std::time::Duration;
+use std::sync::LazyLock;
+use std::time::{Duration, Instant};
 
 use hypernode_core::contract::discovery::{Discovery, Mapping, Uplink};
+use hypernode_core::types::clock::Monotonic;
 use hypernode_core::types::endpoint::{Endpoint, Family};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::host_port::HostName;
@@ -25,8 +27,11 @@ use smol::channel::{Receiver, Sender};
 use smol::future::FutureExt;
 use smol::{LocalExecutor, Task, Timer};
 
+use super::token_bucket::now;
+use crate::host::clock::milliseconds;
 use crate::host::idle_pace::IdlePace;
 use crate::host::tasks::{Job, JobSupervisor};
+use crate::host::ticker::period_end;
 use port_mapping::{PortMapper, UpnpMapping};
 use resolver::Resolver;
 
@@ -202,12 +207,22 @@ async fn watch_address_and_mapping(
                     None => Timer::never().await,
                 }
             };
-            let woken_at = Timer::after(Duration::from_millis(pace.address_ms)).or(renewal).await;
+            let woken_at = next_poll(Duration::from_millis(pace.address_ms)).or(renewal).await;
             if Some(woken_at) == renew_at || route::local_ip(listen, family) != local {
                 break;
             }
         }
     }
+}
+
+/// A timer for the next multiple of `period`. All tasks count from the same moment, so that they
+/// share their wake-ups.
+fn next_poll(period: Duration) -> Timer {
+    static ORIGIN: LazyLock<Instant> = LazyLock::new(now);
+    let origin = *ORIGIN;
+    let elapsed = Monotonic(milliseconds(now().duration_since(origin)));
+    let end = period_end(elapsed, milliseconds(period));
+    Timer::at(origin + Duration::from_millis(end.0))
 }
 
 async fn request_port_mapping(mapper: Option<&mut PortMapper>, local: IpAddr) -> Mapping {

@@ -16,14 +16,16 @@ use rustix::net::{self, AddressFamily, SocketFlags, SocketType, sockopt};
 use smol::channel::Sender;
 use smol::{Async, Timer};
 
+use super::next_poll;
 use super::route::local_ip;
+use crate::net::token_bucket::now;
 
 /// The UDP port of announcements, whatever the TCP port of a node is.
 const PORT: u16 = 6969;
 /// The IPv6 multicast address of all machines on the link.
 const ALL_NODES: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1);
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(15);
-/// The pause after each datagram that we read. Of a flood, the kernel drops the rest.
+/// The least time between two datagrams that we handle. Of a flood, the kernel drops the rest.
 const READ_PAUSE: Duration = Duration::from_millis(50);
 
 /// Announces our port in one family, for ever.
@@ -36,7 +38,7 @@ pub(crate) async fn announce(listen: Endpoint, family: Family, network_id: Hash)
         {
             log::debug!("not announced in the local network over {family}: {error}");
         }
-        Timer::after(ANNOUNCE_INTERVAL).await;
+        next_poll(ANNOUNCE_INTERVAL).await;
     }
 }
 
@@ -60,9 +62,14 @@ pub(crate) async fn listen(
     // An announcement is the prefix of our network, followed by the sender's port.
     let prefix = announcement_prefix(&network_id);
     let mut bytes = [0; 64];
+    let mut paused_until = now();
     loop {
-        Timer::after(READ_PAUSE).await;
-        let Ok((length, from)) = socket.recv_from(&mut bytes).await else { continue };
+        // The pause follows the read, so that a lone datagram costs no further wake-up.
+        let received = socket.recv_from(&mut bytes).await;
+        Timer::at(paused_until).await;
+        paused_until = now() + READ_PAUSE;
+
+        let Ok((length, from)) = received else { continue };
         let Some(&[high, low]) = bytes[..length].strip_prefix(&prefix.0) else { continue };
         let neighbour = Endpoint { ip: from.ip(), port: u16::from_be_bytes([high, low]) };
         let Some(local) = local_ip(listen, family) else { continue };
