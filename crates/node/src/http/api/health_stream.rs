@@ -2,6 +2,7 @@
 //! poll. An event comes when something has changed, and otherwise as a sign of life.
 //!
 //! A stream has no timer of its own. It checks the health on the ticks that even an idle node has.
+//! Warnings about the machine and its files are only as recent as `host/idle_pace.rs` says.
 
 use hypernode_core::node::Node;
 use hypernode_core::report::health::Verdict;
@@ -80,7 +81,7 @@ pub(crate) fn present_event(service: &ApiState, now: Now) -> (HealthEvent, Monot
         return (event, holds_until);
     }
 
-    service.refresh_stale_health_problems(now.mono);
+    service.refresh_node_problems();
     let engine = service.handle.engine();
     let (verdict, facts) = engine.judge(now);
     let node = engine.node().ok();

@@ -82,6 +82,8 @@ pub struct ApiState {
     pub(super) counts: OverviewCache,
     /// The newest event of the streams of health, and until when it holds.
     pub(super) health_event: Cell<Option<(HealthEvent, Monotonic)>>,
+    /// What the last look at the machine and its files has found.
+    machine_warnings: RefCell<Vec<Reason>>,
     /// When the problems in the health reports were last looked for.
     health_checked_at: Cell<Monotonic>,
 }
@@ -123,6 +125,7 @@ impl ApiState {
             seal_signal: Signal::default(),
             counts: OverviewCache::default(),
             health_event: Cell::default(),
+            machine_warnings: RefCell::default(),
             health_checked_at: Cell::default(),
             handle: Rc::new(handle),
         }
@@ -173,6 +176,24 @@ impl ApiState {
 
     /// Updates the problems that health reports name beside those of the core.
     pub fn refresh_health_problems(&self) {
+        let now = self.handle.now();
+        let mut warnings = Vec::new();
+        if let Some(dir) = &self.handle.data_dir {
+            let mut damaged_files = self.damaged_files.borrow_mut();
+            warnings.extend(damaged_files.find_problem(dir, &self.updater_dir, now));
+        }
+        if let Some(machine) = &mut *self.machine.borrow_mut() {
+            warnings.extend_from_slice(machine.find_problems(&self.updater_dir, now));
+        }
+        self.machine_warnings.replace(warnings);
+
+        self.refresh_node_problems();
+        self.health_checked_at.set(now.mono);
+    }
+
+    /// Like [`Self::refresh_health_problems`], but keeps the last warnings about the machine and its
+    /// files. Finding those takes a look at sixty files, and none of them makes a node unhealthy.
+    pub(super) fn refresh_node_problems(&self) {
         let mut engine = self.handle.engine_mut();
         let now = self.handle.now();
         let app_problems =
@@ -195,21 +216,10 @@ impl ApiState {
         problems.extend(self.handle.address_warning.borrow().clone());
         problems.extend(self.handle.absence_causes.borrow().blocked_port.clone());
 
-        if let Some(dir) = &self.handle.data_dir {
-            problems.extend(self.damaged_files.borrow_mut().find_problem(
-                dir,
-                &self.updater_dir,
-                now,
-            ));
-        }
-        if let Some(machine) = &mut *self.machine.borrow_mut() {
-            problems.extend_from_slice(machine.find_problems(&self.updater_dir, now));
-        }
-
+        problems.extend_from_slice(&self.machine_warnings.borrow());
         problems.extend(health::find_missing_ledger(&engine));
         problems.extend(self.find_overdue_payout(&engine, &problems));
         engine.board.problems = problems;
-        self.health_checked_at.set(now.mono);
     }
 
     /// The reason about a damaged database, if a restart would offer its repair.
