@@ -44,6 +44,7 @@ pub mod body;
 mod chain;
 pub mod change_state;
 mod cold_key;
+mod deadline;
 mod error;
 pub mod exchange;
 mod figures;

@@ -12,7 +12,6 @@ use hyper::header::{
 };
 use hyper::http::request::Parts;
 use hyper::{Method, Request, StatusCode};
-use hypernode_core::types::clock::Monotonic;
 use hypernode_http::server::{self, Connection, FullResponse};
 use smol::Timer;
 use smol::future::FutureExt;
@@ -21,6 +20,8 @@ use smol::lock::{Semaphore, SemaphoreGuard};
 
 use super::access::{Access, Listener};
 use super::answer::ApiResult;
+pub use super::deadline::CONNECTION_TIMEOUT_MS;
+use super::deadline::Deadline;
 use super::error::ApiError;
 use super::health_stream::HealthStream;
 use super::node_handle::NodeHandle;
@@ -38,8 +39,6 @@ pub(crate) const HEAD_BYTES_MAX: usize = 16 * 1024;
 pub(crate) const BODY_BYTES_MAX: usize = 16 * 1024;
 /// The longest body with records. One text can take 360 KiB in JSON if every byte is escaped.
 pub(crate) const LONG_BODY_BYTES_MAX: usize = 512 * 1024;
-/// How long a connection may stay open, unless its handler has a reason to wait.
-pub const CONNECTION_TIMEOUT_MS: u64 = 10_000;
 /// How long the owner may wait for work on a file. A slow board needs many seconds for a backup.
 const SLOW_WORK_TIMEOUT_MS: u64 = 60_000;
 /// The headers of every answer. Browsers must not keep or frame it, guess its type, or let another
@@ -61,8 +60,7 @@ pub struct HttpExchange<'a> {
     pub handle: &'a NodeHandle,
     listener: &'a Listener,
     connection: &'a Connection,
-    /// When the connection is closed, whether or not it has been answered.
-    deadline: Cell<Monotonic>,
+    deadline: Deadline,
 }
 
 enum Reply {
@@ -91,9 +89,8 @@ pub(crate) async fn serve_connection(
     may_send: impl Fn(usize) -> bool,
 ) {
     let handle = &service.handle;
-    let exchange =
-        HttpExchange { service, handle, listener, connection, deadline: Cell::default() };
-    exchange.close_after(CONNECTION_TIMEOUT_MS);
+    let deadline = Deadline::new(handle.now().mono);
+    let exchange = HttpExchange { service, handle, listener, connection, deadline };
 
     let serving = async {
         // The future is boxed, so that its memory is free while a stream runs.
@@ -101,16 +98,7 @@ pub(crate) async fn serve_connection(
             exchange.send_events(stream, events).await;
         }
     };
-    let expired = async {
-        loop {
-            let left_ms = exchange.deadline.get().since(handle.now().mono);
-            if left_ms == 0 {
-                break;
-            }
-            Timer::after(Duration::from_millis(left_ms.min(CONNECTION_TIMEOUT_MS))).await;
-        }
-    };
-    serving.or(expired).await;
+    serving.or(exchange.deadline.expired(handle)).await;
 }
 
 impl HttpExchange<'_> {
@@ -400,6 +388,7 @@ impl HttpExchange<'_> {
         }
         piece.extend(b"\r\n");
 
+        self.deadline.relax(self.handle.now().mono, stream::CLIENT_STALL_TIMEOUT_MS);
         let writing = async {
             loop {
                 self.close_after(stream::CLIENT_STALL_TIMEOUT_MS);
