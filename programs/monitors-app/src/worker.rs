@@ -41,8 +41,8 @@ const RESULTS_PER_REQUEST_MAX: usize = 64;
 const BATCH_DELAY: Duration = Duration::from_millis(100);
 /// The pause after the node has not answered.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// The node holds a request for work for eight seconds, and longer if it is busy.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+/// The node holds a request for work for up to two minutes, and longer if it is busy.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(150);
 
 /// The state that the tasks of the worker's thread share.
 struct MonitorWorker {

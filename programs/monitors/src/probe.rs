@@ -27,7 +27,8 @@ pub const REDIRECTS_MAX: usize = 20;
 #[serde(default)]
 pub struct WorkRequest {
     /// Whether the caller wants work. Then the answer comes when there is some, or after eight
-    /// seconds. Otherwise it comes at once, and is empty.
+    /// seconds, or two minutes on a coin's board without monitors. Otherwise it comes at once, and
+    /// is empty.
     pub wait: bool,
     /// Whether the node itself has started the caller, for want of another.
     pub is_fallback: bool,

@@ -7,6 +7,7 @@ use hyper::http::request::Parts;
 use hyper::{StatusCode, Uri};
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::is_called;
+use hypernode_core::types::network::Source;
 use hypernode_http::timeout;
 use hypernode_monitors::definition::{
     Definition, MONITORS_PER_MEMBER_MAX, MonitorId, Secrets, fold_name,
@@ -31,7 +32,7 @@ use hypernode_node::http::api::{
 
 use super::changes::{commit, request_context, write_request};
 use super::host::member_name;
-use super::worker_link::POLL_MS;
+use super::worker_link::{POLL_MS, REST_MS};
 use super::{MonitorsApp, file_routes, placement};
 
 /// How the path begins at which a job reports.
@@ -187,6 +188,18 @@ async fn exchange_work(request: &ApiRequest<'_>) -> ApiResult {
             work_request.wait && host.worker.admit(now.mono, work_request.is_fallback);
         is_admitted.then(|| host.worker.signal())
     };
+
+    let is_coin = request.engine().network().source == Source::Ledger;
+    if signal.is_some() && is_coin && !app.host()?.machine.needs_worker() {
+        request.mark_long_lived()?;
+        let rest = app.host()?.worker.begin_rest(now.mono, work_request.is_fallback);
+        if let Some(rest) = rest {
+            request.allow_wait(REST_MS);
+            timeout(Duration::from_millis(REST_MS), rest).await;
+            return ok("hypernode.work/1", Work::default());
+        }
+    }
+
     let next_work = async {
         let Some(signal) = signal else { return Ok::<_, ApiError>(Work::default()) };
         request.mark_long_lived()?;

@@ -123,6 +123,9 @@ impl MonitorTask {
             host.step(now, node, line, &zone_of, handle.settings.configured.probes_for_others);
 
         let has_work = host.machine.needs_worker();
+        if has_work {
+            host.worker.end_rest(now.mono);
+        }
         let lacks_worker = has_work && host.worker.needs_fallback(now.mono);
         handle.alert_service.demand(lacks_worker);
         if !host.machine.is_idle() {

@@ -1,12 +1,18 @@
 //! The node's side of its exchange with the *worker*, the `hypernode watch` that makes probes and
 //! sends their alerts. The worker asks for work in long polls, which also show that it is alive.
+//!
+//! Most boards of a coin have no monitors. There the worker *rests*: its poll is held for minutes,
+//! and ends as soon as there is a monitor.
 
 use hypernode_core::types::clock::Monotonic;
+use hypernode_http::signal::Signal;
 use hypernode_monitors::probe::Work;
 use smol::channel::{Receiver, Sender};
 
 /// How long a request for work is held if there is none.
 pub(crate) const POLL_MS: u64 = 8_000;
+/// How long the request of a resting worker is held.
+pub(crate) const REST_MS: u64 = 120_000;
 /// A worker counts as gone if it has not begun another poll this long after its last.
 const GONE_AFTER_MS: u64 = POLL_MS + 2_000;
 /// How long the owner's own worker may take to find a node that has just started.
@@ -20,6 +26,8 @@ pub(crate) struct WorkerLink {
     /// The machine bounds this, since it asks for no more while its probes and alerts are open.
     waiting: Work,
     has_work: (Sender<()>, Receiver<()>),
+    /// Wakes the polls that rest. It does so too when the link is dropped.
+    rest_ended: Signal,
 }
 
 impl WorkerLink {
@@ -29,6 +37,7 @@ impl WorkerLink {
             owners_worker_until: now.plus(FIRST_POLL_MS),
             waiting: Work::default(),
             has_work: smol::channel::bounded(1),
+            rest_ended: Signal::default(),
         }
     }
 
@@ -43,6 +52,31 @@ impl WorkerLink {
             self.owners_worker_until = self.present_until;
         }
         true
+    }
+
+    /// Lets the worker that was just admitted rest, unless work is waiting. The future completes
+    /// when the worker is needed.
+    pub(crate) fn begin_rest(
+        &mut self,
+        now: Monotonic,
+        is_fallback: bool,
+    ) -> Option<impl Future<Output = ()> + use<>> {
+        if !self.is_empty() {
+            return None;
+        }
+        self.present_until = now.plus(REST_MS + GONE_AFTER_MS);
+        if !is_fallback {
+            self.owners_worker_until = self.present_until;
+        }
+        Some(self.rest_ended.next())
+    }
+
+    /// Makes a resting worker poll again. If it has died meanwhile, it soon counts as gone.
+    pub(crate) fn end_rest(&mut self, now: Monotonic) {
+        let gone_at = now.plus(GONE_AFTER_MS);
+        self.present_until = self.present_until.min(gone_at);
+        self.owners_worker_until = self.owners_worker_until.min(gone_at);
+        self.rest_ended.notify_all();
     }
 
     pub(crate) fn is_present(&self, now: Monotonic) -> bool {
@@ -68,6 +102,7 @@ impl WorkerLink {
         self.waiting.probes.extend(work.probes);
         self.waiting.alerts.extend(work.alerts);
         if !self.is_empty() {
+            self.end_rest(now);
             // If the channel is full, the signal is raised already.
             let _ = self.has_work.0.try_send(());
         }
@@ -104,5 +139,21 @@ mod tests {
         assert!(!link.admit(Monotonic(6_000), true));
         let gone_at = Monotonic(5_000 + GONE_AFTER_MS);
         assert!(!link.is_present(gone_at) && link.admit(gone_at, true));
+    }
+
+    #[test]
+    fn resting_worker_counts_as_present_until_it_is_needed_and_does_not_come() {
+        let mut link = WorkerLink::new(Monotonic(0));
+        assert!(link.admit(Monotonic(0), false));
+        let mut rest = Box::pin(link.begin_rest(Monotonic(0), false).unwrap());
+        let mut is_over = || smol::block_on(smol::future::poll_once(&mut rest)).is_some();
+        assert!(link.is_present(Monotonic(REST_MS)) && !link.needs_fallback(Monotonic(REST_MS)));
+        assert!(!is_over());
+
+        link.end_rest(Monotonic(30_000));
+        assert!(is_over());
+        assert!(link.is_present(Monotonic(30_000)));
+        let gone_at = Monotonic(30_000 + GONE_AFTER_MS);
+        assert!(!link.is_present(gone_at) && link.needs_fallback(gone_at));
     }
 }

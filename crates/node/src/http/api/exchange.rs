@@ -182,7 +182,16 @@ impl HttpExchange<'_> {
                 &route.text_query_options,
             )?;
             let path_parameter = head.uri.path().rsplit('/').next().unwrap_or("");
-            Ok(ApiRequest { service, handle, connection, client, path_parameter, query, body })
+            Ok(ApiRequest {
+                service,
+                handle,
+                connection,
+                client,
+                path_parameter,
+                query,
+                body,
+                deadline: &self.deadline,
+            })
         };
         let is_post = head.method == Method::POST;
         let short_request = async |incoming| {

@@ -11,6 +11,7 @@ use hypernode_rewards::book::PayoutBook;
 use serde::de::DeserializeOwned;
 
 use super::access::{Access, AuthorizedClient};
+use super::deadline::{CONNECTION_TIMEOUT_MS, Deadline};
 use super::service::ApiState;
 use super::service::places::ClientClass;
 use super::{ApiContext, ApiError, NodeHandle, body};
@@ -31,6 +32,7 @@ pub struct ApiRequest<'a> {
     pub query: Query<'a>,
     /// The body of a POST. Empty for other methods.
     pub body: Bytes,
+    pub(super) deadline: &'a Deadline,
 }
 
 /// The options in the query of a URL, decoded as forms encode them.
@@ -84,6 +86,11 @@ impl ApiRequest<'_> {
         let is_on_socket = self.client.access == Access::Owner;
         let claimant = if is_on_socket { ClientClass::Service } else { ClientClass::Guest };
         self.service.places.mark_long_lived(self.connection, claimant)
+    }
+
+    /// Keeps the connection open for a handler that may wait for so long.
+    pub fn allow_wait(&self, wait_ms: u64) {
+        self.deadline.relax(self.now().mono, wait_ms + CONNECTION_TIMEOUT_MS);
     }
 
     /// Parses the body as JSON, which may have a byte order mark, also that of UTF-16. `code` is the
