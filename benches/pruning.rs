@@ -120,7 +120,7 @@ fn masternodes() {
             [&(u64::from_be_bytes(*number) + 64 * turn).to_be_bytes(), rest].concat()
         };
         store
-            .persist(&Batch(
+            .persist(Batch(
                 new.iter()
                     .map(|(table, key, value)| ((*table, later(key)), value.clone()))
                     .collect(),

@@ -61,7 +61,7 @@ type Rows = Vec<(usize, Vec<u8>, Option<Vec<u8>>)>;
 fn persist_all(store: &mut Store, batches: Vec<Rows>) -> Result<(), Box<dyn Error>> {
     for rows in batches {
         let rows = rows.into_iter().map(|(table, key, value)| ((Table::ALL[table], key), value));
-        store.persist(&Batch(rows.collect()))?;
+        store.persist(Batch(rows.collect()))?;
     }
     Ok(())
 }

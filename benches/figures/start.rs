@@ -121,7 +121,7 @@ fn fill(sample: &Sample, dir: &Path) -> (Round, Slot) {
         add(&mut batch, &block, weight, &mut state);
         parent = parent_of(&block);
         if (number + 1) % FILL == 0 {
-            store.persist(&std::mem::take(&mut batch)).expect("room on the disk");
+            store.persist(std::mem::take(&mut batch)).expect("room on the disk");
         }
     }
     store.close().expect("it closes");

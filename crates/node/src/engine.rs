@@ -459,8 +459,8 @@ impl Engine {
     fn perform_output(&mut self, now: Now, output: Output, outcome: &mut StepOutcome) {
         match output {
             Output::Guard(record) => self.record_signature(now, record),
-            Output::Persist(batch) => self.write(now, |store| store.persist(&batch)),
-            Output::Append(batch) => self.write(now, |store| store.append(&batch)),
+            Output::Persist(batch) => self.write(now, |store| store.persist(batch)),
+            Output::Append(batch) => self.write(now, |store| store.append(batch)),
             Output::Flush => self.write(now, Store::flush),
             Output::Intake => self.write(now, Store::take_in_journal),
             Output::Note(note) => {

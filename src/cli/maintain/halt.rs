@@ -95,7 +95,7 @@ impl Clear {
         let document = read_halt_document(store.reader())?;
 
         // This also clears a halt record that cannot be decoded.
-        store.persist(&halt::clear()).map_err(store_failure)?;
+        store.persist(halt::clear()).map_err(store_failure)?;
         // A database that was not closed cleanly must keep that mark, or the node would not check
         // it at its next start.
         if store.was_clean() {

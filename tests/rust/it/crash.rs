@@ -73,7 +73,7 @@ fn write_as_child(dir: &Path) {
         println!("guarded");
         // Where the driver has written and not yet sent.
         crash::point();
-        store.persist(&batch(step)).unwrap();
+        store.persist(batch(step)).unwrap();
         println!("persisted");
     }
     store.close().unwrap();

@@ -338,7 +338,7 @@ fn records_that_contradict_each_other_are_found() {
         let folder = tempfile::tempdir().unwrap();
         build(folder.path(), &sample);
         let mut store = Store::open(folder.path(), sample.network.id(), MAP).unwrap();
-        store.persist(&Batch(BTreeMap::from([((table, key), value)]))).unwrap();
+        store.persist(Batch(BTreeMap::from([((table, key), value)]))).unwrap();
         store.close().unwrap();
         let found = flaws(folder.path(), sample.network.id());
         found.iter().map(|flaw| (flaw.table, flaw.why.clone())).collect::<Vec<_>>()

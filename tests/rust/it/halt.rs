@@ -76,7 +76,7 @@ fn record() -> HaltRecord {
 /// Writes `bytes` as the halt record of a node's database.
 fn write_halt_record(dir: &Path, bytes: Vec<u8>) {
     let mut store = store(dir);
-    store.persist(&Batch([((Table::Halt, b"halt".to_vec()), Some(bytes))].into())).unwrap();
+    store.persist(Batch([((Table::Halt, b"halt".to_vec()), Some(bytes))].into())).unwrap();
     store.close().unwrap();
 }
 

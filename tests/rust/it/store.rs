@@ -48,11 +48,11 @@ fn batches_survive_a_restart_and_unclean_end_is_noticed() {
     let dir = tempfile::tempdir().unwrap();
     let mut store = open(dir.path()).unwrap();
     assert!(store.was_clean());
-    store.persist(&batch(0, 800)).unwrap();
+    store.persist(batch(0, 800)).unwrap();
     store.close().unwrap();
     let mut store = open(dir.path()).unwrap();
     assert!(store.was_clean());
-    store.persist(&batch(1, 800)).unwrap();
+    store.persist(batch(1, 800)).unwrap();
     drop(store);
     let store = open(dir.path()).unwrap();
     assert!(!store.was_clean());
@@ -65,14 +65,14 @@ fn map_grows_within_one_batch_and_over_many() {
     let dir = tempfile::tempdir().unwrap();
     let mut store = open(dir.path()).unwrap();
     for number in 0..10 {
-        store.persist(&batch(number, BYTES)).unwrap();
+        store.persist(batch(number, BYTES)).unwrap();
     }
     let large = Batch((10..40).flat_map(|number| batch(number, BYTES).0).collect());
     store.persist(&large).unwrap();
     assert_holds(&store, 0..40, BYTES);
     drop(store);
     let mut store = open(dir.path()).unwrap();
-    store.persist(&batch(40, BYTES)).unwrap();
+    store.persist(batch(40, BYTES)).unwrap();
     assert_holds(&store, 0..41, BYTES);
 }
 
@@ -81,7 +81,7 @@ fn map_grows_within_one_batch_and_over_many() {
 fn map_of_a_gibibyte_opens() {
     let dir = tempfile::tempdir().unwrap();
     let mut store = Store::open(dir.path(), NETWORK, 1 << 30).unwrap();
-    store.persist(&batch(0, 800)).unwrap();
+    store.persist(batch(0, 800)).unwrap();
     // Again in the same process, as after a failed write.
     store.recover().unwrap();
     assert_holds(&store, 0..1, 800);
@@ -112,14 +112,14 @@ fn small_write_does_not_make_the_file_longer() {
     let dir = tempfile::tempdir().unwrap();
     let mut store = open(dir.path()).unwrap();
     let length = || fs::metadata(dir.path().join("chain/data.mdb")).unwrap().len();
-    store.persist(&batch(0, 800)).unwrap();
+    store.persist(batch(0, 800)).unwrap();
     let first = length();
     for number in 1..20 {
-        store.persist(&batch(number, 800)).unwrap();
+        store.persist(batch(number, 800)).unwrap();
     }
     assert_eq!(length(), first);
     for number in 20..200 {
-        store.persist(&batch(number, 8000)).unwrap();
+        store.persist(batch(number, 8000)).unwrap();
     }
     assert!(length() > first, "it has 1.4 MB more in it");
 }
@@ -170,7 +170,7 @@ fn value_changed_on_disk_is_an_error() {
     let dir = tempfile::tempdir().unwrap();
     let mut store = open(dir.path()).unwrap();
     for number in 0..50 {
-        store.persist(&batch(number, 800)).unwrap();
+        store.persist(batch(number, 800)).unwrap();
     }
     drop(store);
     let file = dir.path().join("chain/data.mdb");
@@ -200,12 +200,12 @@ fn truncated_database_is_an_error_or_harmless() {
     let dir = tempfile::tempdir().unwrap();
     let mut store = open(dir.path()).unwrap();
     let first = |value| Batch(BTreeMap::from([((Table::Pool, vec![1]), value)]));
-    store.persist(&first(Some(vec![1; 100_000]))).unwrap();
+    store.persist(first(Some(vec![1; 100_000]))).unwrap();
     let all = Batch((0..RECORDS).flat_map(|number| batch(number, 800).0).collect());
     store.persist(&all).unwrap();
     // The newest root comes to lie in pages freed before, with the records behind it.
     for size in [None, Some(1), Some(2), Some(3)] {
-        store.persist(&first(size.map(|size| vec![1; size]))).unwrap();
+        store.persist(first(size.map(|size| vec![1; size]))).unwrap();
     }
     drop(store);
     let file = dir.path().join("chain/data.mdb");
@@ -241,11 +241,11 @@ fn fail_and_go_on(dir: &Path, fill: impl FnOnce(), free: impl FnOnce()) -> Store
     let (network, key) = (NETWORK, PublicKey([2; 32]));
     let mut guard = SignStateFile::begin(&dir.join("sign"), network, key).unwrap();
     let mut store = open(dir).unwrap();
-    store.persist(&batch(0, BYTES)).unwrap();
+    store.persist(batch(0, BYTES)).unwrap();
     fill();
     let mut written = 1;
     let error = loop {
-        match store.persist(&batch(written, BYTES)) {
+        match store.persist(batch(written, BYTES)) {
             Ok(()) => written += 1,
             Err(error) => break error,
         }
@@ -255,10 +255,10 @@ fn fail_and_go_on(dir: &Path, fill: impl FnOnce(), free: impl FnOnce()) -> Store
     guard.record(SignRecord::Block(BlockRecord { round: Round(1), slot: Slot(1), hash })).unwrap();
     store.recover().unwrap();
     assert_holds(&store, 0..written, BYTES);
-    assert!(store.persist(&batch(written, BYTES)).is_err());
+    assert!(store.persist(batch(written, BYTES)).is_err());
     free();
     store.recover().unwrap();
-    store.persist(&batch(written, BYTES)).unwrap();
+    store.persist(batch(written, BYTES)).unwrap();
     assert_holds(&store, 0..written + 1, BYTES);
     drop(store);
     assert_holds(&open(dir).unwrap(), 0..written + 1, BYTES);
@@ -418,7 +418,7 @@ fn reads_leave_the_table_of_readers_alone_and_see_each_commit() {
     let mut store = open(dir.path()).unwrap();
     let table = || fs::read(dir.path().join("chain/lock.mdb")).unwrap();
     for number in 0..2 {
-        store.persist(&batch(number, 800)).unwrap();
+        store.persist(batch(number, 800)).unwrap();
         assert_holds(&store, 0..number + 1, 800);
         let (before, reader) = (table(), store.reader());
         assert!(table() == before, "a read has changed the file");

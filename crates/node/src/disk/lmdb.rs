@@ -43,7 +43,7 @@
     reason = "a memory map is unsafe to open; see the two places where it is done"
 )]
 
-use std::borrow::Cow;
+use std::borrow::{Borrow, Cow};
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::fd::BorrowedFd;
@@ -291,16 +291,17 @@ impl Store {
     /// Writes all of a batch or nothing; on disk when this returns, like all batches before it.
     ///
     /// After an error of this or any other write, call [`Store::recover`] before anything else.
-    pub fn persist(&mut self, batch: &Batch) -> Result<(), StoreError> {
+    pub fn persist(&mut self, batch: impl Borrow<Batch>) -> Result<(), StoreError> {
         crash::point();
-        self.commit(self.changes_of(batch)?)?;
+        let changes = self.changes_of(batch)?;
+        self.commit(changes)?;
         crash::point();
         Ok(())
     }
 
     /// Writes all of a batch or nothing, usually to the journal. Reads see it at once. A power cut
     /// before the next [`Store::flush`] may lose it, together with all later batches.
-    pub fn append(&mut self, batch: &Batch) -> Result<(), StoreError> {
+    pub fn append(&mut self, batch: impl Borrow<Batch>) -> Result<(), StoreError> {
         let changes = self.changes_of(batch)?;
         let fits = self.journal_used_bytes() + changes.memory_bytes() <= JOURNAL_BYTES;
         if !fits || self.is_short_of_space || self.is_journal_unavailable {
@@ -332,7 +333,7 @@ impl Store {
 
     /// Moves all appended batches from the journal into LMDB; on disk when this returns.
     pub fn take_in_journal(&mut self) -> Result<(), StoreError> {
-        if self.journaled.is_empty() { Ok(()) } else { self.persist(&Batch::default()) }
+        if self.journaled.is_empty() { Ok(()) } else { self.persist(Batch::default()) }
     }
 
     /// A view of all that was written until now.
@@ -368,15 +369,16 @@ impl Store {
     /// Takes the journal in, closes the database and marks it as cleanly closed. Dropping does none
     /// of that.
     pub fn close(mut self) -> Result<(), StoreError> {
-        let mut changes = self.changes_of(&Batch::default())?;
+        let mut changes = self.changes_of(Batch::default())?;
         changes.set_metadata(CLEAN_SHUTDOWN_KEY, Some(&[1]));
         self.journal = None;
         self.commit(changes)
     }
 
     /// The changes of a batch, together with the pending mirror of the sign state, if there is one.
-    fn changes_of(&self, batch: &Batch) -> Result<Changes, StoreError> {
-        let Some(mut changes) = Changes::from_batch(batch) else {
+    /// A batch that is given by value is freed here, before LMDB makes a third copy of it.
+    fn changes_of(&self, batch: impl Borrow<Batch>) -> Result<Changes, StoreError> {
+        let Some(mut changes) = Changes::from_batch(batch.borrow()) else {
             // This happens only if the core has made a key too long, or left the height out of one.
             return Err(StoreError::from_lmdb(&self.dir, "write", MdbError::BadValSize.into()));
         };
@@ -791,10 +793,10 @@ mod tests {
             bytes
         };
         assert!(mapped(&store) >= 1_500_000);
-        store.persist(&batch(2_000_000)).expect("it grows");
+        store.persist(batch(2_000_000)).expect("it grows");
         assert!(mapped(&store) >= 3_000_000);
-        let full = store.persist(&batch(9_000_000));
+        let full = store.persist(batch(9_000_000));
         assert!(matches!(full, Err(StoreError::MapFull { .. })), "{full:?}");
-        store.persist(&batch(1_000)).expect("what fits is written");
+        store.persist(batch(1_000)).expect("what fits is written");
     }
 }

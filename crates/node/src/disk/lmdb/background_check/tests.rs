@@ -42,7 +42,7 @@ impl Killed {
             let numbers = (0..ROWS).step_by(step);
             let written: Rows =
                 numbers.map(|number| (key(number), vec![version; value_bytes(number)])).collect();
-            store.persist(&put(&written)).unwrap();
+            store.persist(put(&written)).unwrap();
             rows.extend(written);
         }
 
@@ -171,7 +171,7 @@ fn write_into_a_damaged_page_is_refused_and_changes_nothing() {
     let before = fs::read(killed.file()).unwrap();
 
     let mut store = killed.open_unchecked().unwrap();
-    let written = store.persist(&put(&[(key(100), vec![4; 32])].into()));
+    let written = store.persist(put(&[(key(100), vec![4; 32])].into()));
 
     assert!(matches!(written, Err(StoreError::Damaged { .. })), "{written:?}");
     assert!(fs::read(killed.file()).unwrap() == before);
@@ -231,7 +231,7 @@ fn commit_that_is_checked_stays_whole_until_the_check_ends() {
     store.poll_check();
 
     for _ in 0..4 {
-        store.persist(&put(&killed.rows)).unwrap();
+        store.persist(put(&killed.rows)).unwrap();
     }
 
     assert_eq!(inspect_commit(&file, meta, NETWORK, &|| false).unwrap().kept, []);
@@ -263,8 +263,8 @@ fn check_is_given_up_before_the_writes_beside_it_fill_the_room() {
     store.open.as_mut().unwrap().background_check.as_mut().unwrap().result = result;
     assert_eq!(store.poll_check(), CheckState::Running);
 
-    store.persist(&put(&killed.rows)).unwrap();
-    store.persist(&put(&killed.rows)).unwrap();
+    store.persist(put(&killed.rows)).unwrap();
+    store.persist(put(&killed.rows)).unwrap();
 
     assert_eq!(store.poll_check(), CheckState::Failed);
     store.close().unwrap();

@@ -23,7 +23,7 @@ fn open(dir: &Path) -> Store {
 /// A new store whose journal is begun. LMDB holds row 0.
 fn journaling(dir: &Path) -> Store {
     let mut store = open(dir);
-    store.append(&put(0, 10)).unwrap();
+    store.append(put(0, 10)).unwrap();
     store
 }
 
@@ -83,10 +83,10 @@ fn entries_share_a_page_until_a_flush_and_never_after_it() {
     let dir = in_memory();
     let mut store = journaling(dir.path());
     let used = |store: &Store| store.journal.as_ref().unwrap().used_bytes();
-    (1..=3).for_each(|number| store.append(&put(number, 300)).unwrap());
+    (1..=3).for_each(|number| store.append(put(number, 300)).unwrap());
     store.flush().unwrap();
     assert_eq!(used(&store), PAGE_BYTES);
-    store.append(&put(4, 300)).unwrap();
+    store.append(put(4, 300)).unwrap();
     store.flush().unwrap();
     assert_eq!(used(&store), 2 * PAGE_BYTES);
 }
@@ -106,8 +106,8 @@ fn journal_is_not_replayed_on_an_older_or_newer_state_of_its_database() {
     let dir = in_memory();
     let mut store = journaling(dir.path());
     let older = fs::read(file(dir.path(), DATA_FILE)).unwrap();
-    store.persist(&put(1, 10)).unwrap();
-    store.append(&put(2, 10)).unwrap();
+    store.persist(put(1, 10)).unwrap();
+    store.append(put(2, 10)).unwrap();
     // A program that knows no journal writes to LMDB alone.
     let foreign = Changes::from_batch(&put(3, 10)).unwrap();
     let salt = store.journal.as_ref().map(Journal::salt);
@@ -117,7 +117,7 @@ fn journal_is_not_replayed_on_an_older_or_newer_state_of_its_database() {
     fs::write(file(dir.path(), DATA_FILE), older).unwrap();
     assert_eq!(stored(dir.path()), [0]);
     // This commit gets the number of the one after which the journal was written.
-    open(dir.path()).persist(&put(4, 10)).unwrap();
+    open(dir.path()).persist(put(4, 10)).unwrap();
     assert_eq!(stored(dir.path()), [0, 4]);
 }
 
@@ -125,11 +125,11 @@ fn journal_is_not_replayed_on_an_older_or_newer_state_of_its_database() {
 fn replay_ends_at_the_first_bad_entry_and_later_ones_never_come_back() {
     let dir = in_memory();
     let mut store = journaling(dir.path());
-    store.append(&put(1, 10)).unwrap();
+    store.append(put(1, 10)).unwrap();
     let second = store.journal.as_ref().unwrap().used_bytes();
-    store.append(&put(2, 10)).unwrap();
+    store.append(put(2, 10)).unwrap();
     store.flush().unwrap();
-    store.append(&put(3, 10)).unwrap();
+    store.append(put(3, 10)).unwrap();
     drop(store);
     let whole = fs::read(file(dir.path(), JOURNAL_FILE)).unwrap();
     for at in 0..2 * second {
@@ -141,9 +141,9 @@ fn replay_ends_at_the_first_bad_entry_and_later_ones_never_come_back() {
     }
     // The lost batch comes again, and must not bring its old successor with it.
     let mut store = open(dir.path());
-    store.append(&put(2, 10)).unwrap();
-    store.append(&put(1, 10)).unwrap();
-    store.append(&put(2, 10)).unwrap();
+    store.append(put(2, 10)).unwrap();
+    store.append(put(1, 10)).unwrap();
+    store.append(put(2, 10)).unwrap();
     drop(store);
     assert_eq!(stored(dir.path()), [0, 1, 2]);
 }
@@ -153,10 +153,10 @@ fn write_and_crash(dir: &Path, has_second_copy: bool) {
     let mut store = open(dir);
     store.set_second_journal_copy(has_second_copy);
     for number in 0..=3 {
-        store.append(&put(number, 10)).unwrap();
+        store.append(put(number, 10)).unwrap();
         store.flush().unwrap();
     }
-    (4..=5).for_each(|number| store.append(&put(number, 5_000)).unwrap());
+    (4..=5).for_each(|number| store.append(put(number, 5_000)).unwrap());
 }
 
 /// What a start finds after these bytes have changed. `db check` must agree with it.
@@ -197,7 +197,7 @@ fn journal_with_two_copies_loses_an_entry_only_if_both_are_damaged() {
 fn truncated_or_missing_journal_leaves_an_older_database() {
     let dir = in_memory();
     let mut store = journaling(dir.path());
-    (1..=2).for_each(|number| store.append(&put(number, 3_000)).unwrap());
+    (1..=2).for_each(|number| store.append(put(number, 3_000)).unwrap());
     drop(store);
     let flaws = || inspect(dir.path(), None, Depth::Pages, &mut |_, _| ()).unwrap().flaws.count;
     assert_eq!(flaws(), 0);
@@ -211,9 +211,9 @@ fn truncated_or_missing_journal_leaves_an_older_database() {
 fn intake_that_changes_no_row_still_ends_its_entries() {
     let dir = in_memory();
     let mut store = journaling(dir.path());
-    store.append(&put(1, 10)).unwrap();
+    store.append(put(1, 10)).unwrap();
     store.flush().unwrap();
-    store.append(&delete(1)).unwrap();
+    store.append(delete(1)).unwrap();
     store.take_in_journal().unwrap();
     drop(store);
     // A power cut loses the page with the deletion, which was never flushed.
@@ -228,11 +228,11 @@ fn journal_and_its_memory_stay_within_their_bound_whatever_is_appended() {
     let sizes = [0; 20_000].into_iter().chain([700_000, 700_000, 700_000, 2 * JOURNAL_BYTES, 1]);
     let mut last = 0;
     for (number, bytes) in (1..).zip(sizes) {
-        store.append(&put(number, bytes)).unwrap();
+        store.append(put(number, bytes)).unwrap();
         assert!(store.journal_used_bytes() <= JOURNAL_BYTES);
         last = number;
     }
-    store.append(&put(last, JOURNAL_BYTES / 2)).unwrap();
+    store.append(put(last, JOURNAL_BYTES / 2)).unwrap();
     store.flush().unwrap();
     assert_eq!(store.journal_used_bytes(), 0, "it was half full");
     drop(store);
@@ -245,13 +245,13 @@ fn failed_intake_loses_nothing_and_the_store_can_be_read_meanwhile() {
     let dir = in_memory();
     let mut store = Store::open(dir.path(), NETWORK, 0).unwrap();
     store.limit_map_size(1 << 20);
-    store.append(&put(0, 10)).unwrap();
-    store.append(&put(1, 1_500_000)).unwrap();
+    store.append(put(0, 10)).unwrap();
+    store.append(put(1, 1_500_000)).unwrap();
     assert!(matches!(store.take_in_journal(), Err(StoreError::MapFull { .. })));
     store.recover().unwrap();
     assert_eq!(numbers(&store.reader()), [0, 1]);
     store.allow_pruning_headroom(true);
-    store.append(&put(2, 10)).unwrap();
+    store.append(put(2, 10)).unwrap();
     drop(store);
     assert_eq!(stored(dir.path()), [0, 1, 2]);
 }
@@ -265,7 +265,7 @@ fn batches_go_to_lmdb_if_space_is_short_or_no_journal_can_be_made() {
         if !is_short {
             fs::create_dir(file(dir.path(), JOURNAL_FILE)).unwrap();
         }
-        (0..3).for_each(|number| store.append(&put(number, 10)).unwrap());
+        (0..3).for_each(|number| store.append(put(number, 10)).unwrap());
         assert!(store.journaled.is_empty() && !file(dir.path(), JOURNAL_FILE).is_file());
         drop(store);
         assert_eq!(stored(dir.path()), [0, 1, 2]);
@@ -277,8 +277,8 @@ fn key_that_lmdb_would_refuse_never_enters_the_journal() {
     let dir = in_memory();
     let mut store = journaling(dir.path());
     let with_key = |bytes| Batch([((Table::Pool, vec![1; bytes]), Some(Vec::new()))].into());
-    assert!(store.append(&with_key(511)).is_err());
-    store.append(&with_key(510)).unwrap();
+    assert!(store.append(with_key(511)).is_err());
+    store.append(with_key(510)).unwrap();
     store.take_in_journal().unwrap();
 }
 
@@ -286,8 +286,8 @@ fn key_that_lmdb_would_refuse_never_enters_the_journal() {
 fn inspection_counts_the_journal_and_a_clean_close_leaves_no_trace_of_it() {
     let dir = in_memory();
     let mut store = journaling(dir.path());
-    store.persist(&put(2, 10)).unwrap();
-    store.persist(&put(4, 10)).unwrap();
+    store.persist(put(2, 10)).unwrap();
+    store.persist(put(4, 10)).unwrap();
     for batch in [delete(0), put(1, 50), put(2, 20), put(5, 30)] {
         store.append(&batch).unwrap();
     }
