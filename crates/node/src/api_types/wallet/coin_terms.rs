@@ -59,6 +59,15 @@ impl CoinTerms {
         format!("{coins} {}", self.unit)
     }
 
+    /// What to add to a collateral, so that it can be registered and changed a few times.
+    pub(super) fn describe_fees(&self) -> &'static str {
+        match self.coin.to_string().as_str() {
+            "litecoin" => "0.01 LTC for fees",
+            "dogecoin" => "1 DOGE for fees",
+            _ => "enough for a few fees",
+        }
+    }
+
     /// Whether the coin has one of these names, or has no name, so that we cannot tell.
     pub(super) fn may_be_one_of(&self, names: &[&str]) -> bool {
         !self.coin.has_name() || names.contains(&self.coin.to_string().as_str())
@@ -102,7 +111,9 @@ impl CoinTerms {
              registration then stands."
                 .to_owned(),
             "In each case you have paid only the fee. The coins are at the address that you took \
-             from your wallet. To try again, repeat the step that sends the registration."
+             from your wallet. To try again, repeat the step that sends the registration. If you \
+             have locked or frozen those coins, first undo that under coin control or Addresses, \
+             and begin with a new address."
                 .to_owned(),
         ]
     }

@@ -15,6 +15,9 @@ const OLD_TXID: &str = "OLD-TXID";
 const OLD_VOUT: &str = "OLD-VOUT";
 const WALLET_FILE_OPTION: &str = "-wallet=collateral.dat";
 const IF_BY_TOOL: &str = "If you have registered with our tool, choose that here instead.";
+const SEND: &str = "If the wallet has a passphrase, first type `walletpassphrase \"PASSPHRASE\" \
+                    120`. The console rightly warns of scammers, so check that this line has no \
+                    address but yours. Paste it once. The answer is the transaction's id.";
 
 pub(super) fn list_for_known_console(terms: &CoinTerms, task: &Task) -> Vec<RecipeStep> {
     match terms.console {
@@ -27,8 +30,8 @@ pub(super) fn list_for_known_console(terms: &CoinTerms, task: &Task) -> Vec<Reci
 pub(super) fn list_after_test(terms: &CoinTerms, task: &Task, console: Console) -> Vec<RecipeStep> {
     let sign = match console {
         Console::StoredLocks => "`help lockunspent` names the argument `persistent`",
-        Console::ManyWallets => "`listwalletdir` is a known command",
-        Console::OneWallet => "`signrawtransactionwithwallet` is an unknown command",
+        Console::ManyWallets => "`help signrawtransactionwithwallet` describes that command",
+        Console::OneWallet => "`help signrawtransactionwithwallet` says \"unknown command\"",
     };
     let test = format!("Go on only if, in your wallet's console, {sign}.");
 
@@ -58,7 +61,10 @@ impl Desktop<'_> {
     fn register_with_lock(&self, new: &NewCollateral) -> Vec<RecipeStep> {
         let amount = self.terms.show(new.amount);
         let lead = format!("Your wallet must hold {amount}, and a little more for the fee.");
-        vec![self.ask_for_address(&lead), self.register("'[]'", new), lock()]
+
+        let mut steps = vec![self.ask_for_address(&lead)];
+        steps.extend(send_and_lock(self.write_registration("'[]'", new)));
+        steps
     }
 
     fn change_with_lock(&self, old: &OldCollateral, new: &NewCollateral) -> Vec<RecipeStep> {
@@ -67,7 +73,7 @@ impl Desktop<'_> {
 
         let mut steps = vec![self.ask_for_address(&lead)];
         steps.extend(self.ask_for_outpoint(old));
-        steps.extend([self.register(&write_input(old), new), lock()]);
+        steps.extend(send_and_lock(self.write_registration(&write_input(old), new)));
         steps
     }
 
@@ -78,7 +84,7 @@ impl Desktop<'_> {
 
         let mut steps = vec![self.ask_for_address("The collateral moves within your wallet.")];
         steps.extend(self.ask_for_outpoint(old));
-        steps.push(send(line));
+        steps.push(send(SEND, line));
         steps
     }
 
@@ -86,9 +92,10 @@ impl Desktop<'_> {
     /// take a second collateral from the daily wallet.
     fn register_in_own_wallet(&self, new: &NewCollateral) -> Vec<RecipeStep> {
         let amount = self.terms.show(new.amount);
+        let fees = self.terms.describe_fees();
         let pay = format!(
-            "From your daily wallet, or from anywhere, send {amount} and enough for a few fees to \
-             that address, as one sum. Wait for one confirmation."
+            "From there, or from anywhere, send {amount} and {fees} to that address, as one sum. \
+             Wait for one confirmation."
         );
         let open = format!("{} {}", self.open_own_wallet(), self.open_console());
 
@@ -97,7 +104,7 @@ impl Desktop<'_> {
             self.ask_for_address("Stay in the new wallet."),
             RecipeStep::new(format!("{} {pay}", self.return_to_daily_wallet())),
             RecipeStep::new(open),
-            self.register(&list_coins_of_address(), new),
+            send(SEND, self.write_registration(&list_coins_of_address(), new)),
             self.put_own_wallet_away(),
         ]);
         steps
@@ -105,22 +112,26 @@ impl Desktop<'_> {
 
     fn change_in_own_wallet(&self, old: &OldCollateral, new: &NewCollateral) -> Vec<RecipeStep> {
         let addition = describe_addition(self.terms, old, new);
-        let pay = if new.amount > old.amount {
-            format!("Send {addition} to that address from your daily wallet.")
-        } else {
-            format!("Unless this wallet holds {addition} besides the collateral, send it that.")
-        };
-        let open = format!("{IF_BY_TOOL} {}", self.open_own_wallet());
+        let mut pay = format!(
+            "{} From there, send {addition} to that address. Wait for one confirmation.",
+            self.return_to_daily_wallet()
+        );
+        if new.amount <= old.amount {
+            pay.insert_str(
+                0,
+                "Skip this if the wallet has coins for a fee besides the collateral. ",
+            );
+        }
+        let open = self.open_own_wallet();
 
         let mut steps = vec![
-            self.ask_for_address(&open),
-            RecipeStep::new(format!(
-                "{pay} Wait for one confirmation, and come back to the console of the \
-                 collateral's wallet."
-            )),
+            self.ask_for_address(&format!("{IF_BY_TOOL} {open}")),
+            RecipeStep::new(pay),
+            RecipeStep::new(format!("{open} {}", self.open_console())),
         ];
         steps.extend(self.ask_for_outpoint(old));
-        steps.extend([self.register(&write_input(old), new), self.put_own_wallet_away()]);
+        steps.push(send(SEND, self.write_registration(&write_input(old), new)));
+        steps.push(self.put_own_wallet_away());
         steps
     }
 
@@ -138,21 +149,29 @@ impl Desktop<'_> {
     fn make_own_wallet(&self) -> Vec<RecipeStep> {
         let why = "This wallet forgets locks when it restarts, so each board's collateral gets a \
                    wallet of its own, which pays nothing else.";
-        let make = if self.console == Console::OneWallet {
-            format!(
-                "{why} Close the program, and start it with the option `{WALLET_FILE_OPTION}`. {} \
-                 Choose Settings > Encrypt Wallet, and start it in that way again.",
-                self.explain_option()
-            )
-        } else {
-            format!(
-                "{why} Choose File > Create Wallet, name it `collateral`, and give it a passphrase. \
-                 Without that menu, type `createwallet collateral` into the console."
-            )
-        };
-        let back_up = "With the new wallet open, choose File > Backup Wallet, and keep the file on \
-                       another disk. Your old backups do not cover these coins.";
-        vec![RecipeStep::new(make), RecipeStep::new(back_up)]
+        // In a shared wallet, a change for one board could pay its fee from the other's collateral.
+        let name = "If this board has such a wallet already, keep it. If another board has that \
+                    name, take a new one in all steps.";
+        let back_up = "In the new wallet, choose File > Backup Wallet, and keep the file on another \
+                       disk. Your old backups do not cover these coins.";
+
+        if self.console != Console::OneWallet {
+            let make = "Choose File > Create Wallet, name it `collateral`, and give it a \
+                        passphrase. Without that menu, type `createwallet collateral` into the \
+                        console.";
+            return vec![RecipeStep::new(format!("{why} {make} {name}")), RecipeStep::new(back_up)];
+        }
+
+        let start = format!(
+            "{why} Close the program, and start it with the option below. {} {name}",
+            self.explain_option()
+        );
+        let encrypt = "Choose Settings > Encrypt Wallet. The program then closes, so start it with \
+                       that option again.";
+        vec![
+            RecipeStep::new(start).with_line("option", "The option", WALLET_FILE_OPTION),
+            RecipeStep::new(format!("{encrypt} {back_up}")),
+        ]
     }
 
     /// How to start the program with an option.
@@ -170,16 +189,16 @@ impl Desktop<'_> {
 
     fn open_own_wallet(&self) -> String {
         if self.console == Console::OneWallet {
-            return format!("Start the program with `{WALLET_FILE_OPTION}`.");
+            return format!("Close the program, and start it with `{WALLET_FILE_OPTION}`.");
         }
-        "Choose the wallet `collateral`, or open it under File.".to_owned()
+        "Choose the wallet `collateral` at the top right, or under File > Open Wallet.".to_owned()
     }
 
     fn return_to_daily_wallet(&self) -> &'static str {
         if self.console == Console::OneWallet {
-            return "Close the program, and start it as usual.";
+            return "Close the program, and start it as usual, with your daily wallet.";
         }
-        "Go back to the main window."
+        "In the main window, choose your daily wallet at the top right."
     }
 
     fn put_own_wallet_away(&self) -> RecipeStep {
@@ -229,10 +248,10 @@ impl Desktop<'_> {
         Some(step.with_blank(OLD_TXID, "Its txid").with_blank(OLD_VOUT, "Its vout"))
     }
 
-    fn register(&self, inputs: &str, new: &NewCollateral) -> RecipeStep {
+    fn write_registration(&self, inputs: &str, new: &NewCollateral) -> String {
         let NewCollateral { amount, payload } = new;
         let outputs = format!(r#"'{{"{ADDRESS}":{amount},"data":"{payload}"}}'"#);
-        send(self.write_line(inputs, &outputs, r#"{"changePosition":2}"#))
+        self.write_line(inputs, &outputs, r#"{"changePosition":2}"#)
     }
 
     fn write_line(&self, inputs: &str, outputs: &str, options: &str) -> String {
@@ -246,18 +265,21 @@ impl Desktop<'_> {
     }
 }
 
-fn send(line: String) -> RecipeStep {
-    let text = "If the wallet has a passphrase, first type `walletpassphrase \"PASSPHRASE\" 120`. \
-                Then paste this line, once. Check that it has no address but yours. The answer is \
-                the transaction's id.";
+fn send(text: &str, line: String) -> RecipeStep {
     RecipeStep::new(text).with_line("send", "Paste into the console", line)
 }
 
-fn lock() -> RecipeStep {
-    let text = "Lock the collateral before you pay anything else. `listlockunspent` must then show \
+/// A board shows no steps once the registration is mined, which may be before the holder has locked.
+fn send_and_lock(line: String) -> [RecipeStep; 2] {
+    let save = "First save the next step's line in a file, since your board stops showing it once \
+                the transaction is mined.";
+    let lock = "Lock the collateral before you pay anything else. `listlockunspent` must then show \
                 that id. Do this again if you restore the wallet from a backup.";
-    let line = format!("lockunspent false {} true", list_coins_of_address());
-    RecipeStep::new(text).with_line("lock", "Paste into the console", line)
+    let lock_line = format!("lockunspent false {} true", list_coins_of_address());
+    [
+        send(&format!("{save} {SEND}"), line),
+        RecipeStep::new(lock).with_line("lock", "Paste into the console", lock_line),
+    ]
 }
 
 /// The call that lists the coins of the holder's address, also those that are not mined yet.

@@ -45,7 +45,10 @@ impl Dialect {
             ],
             Task::Leave(_) => vec![
                 self.choose_old_address(),
-                RecipeStep::new("Under Send, pay Max to another address of your wallet."),
+                RecipeStep::new(
+                    "Under Send, pay Max to another address of your wallet. Unfreezing alone does \
+                     not end the registration.",
+                ),
             ],
         }
     }
@@ -60,8 +63,8 @@ impl Dialect {
 
     fn pay(&self, terms: &CoinTerms, new: &NewCollateral) -> RecipeStep {
         let text = format!(
-            "Under Send, paste both lines into \"Pay to\", and pay. Check that {} go to your own \
-             address. Do not increase the fee afterwards, since that may take it from the \
+            "Under Send, paste both lines into \"Pay to\", and pay once. Check that {} go to your \
+             own address. Do not increase the fee afterwards, since that may take it from the \
              collateral.",
             terms.show(new.amount)
         );

@@ -198,9 +198,10 @@ pub(super) fn describe_addition(
     old: &OldCollateral,
     new: &NewCollateral,
 ) -> String {
+    let fees = terms.describe_fees();
     match new.amount.saturating_sub(old.amount) {
-        0 => "enough for a few fees".to_owned(),
-        missing => format!("{}, and enough for a few fees,", terms.show(missing)),
+        0 => fees.to_owned(),
+        missing => format!("{} and {fees}", terms.show(missing)),
     }
 }
 

@@ -97,10 +97,12 @@ fn collateral_is_locked_for_good_or_gets_a_wallet_with_a_backup() {
     for task in [&register, &change] {
         let steps = desktop_steps("stored-locks", task);
         assert!(find_line(&steps, "lock").unwrap().ends_with(" true"));
+        assert!(steps[steps.len() - 2].text.starts_with("First save the next step's line"));
     }
     for console in ["one-wallet", "many-wallets"] {
         let steps = desktop_steps(console, &register);
         assert!(steps[0].text.contains("a wallet of its own"));
+        assert!(steps[0].text.contains("If another board has that name"));
         assert!(steps[1].text.contains("Backup Wallet"));
         assert_eq!(find_line(&steps, "lock"), None);
     }

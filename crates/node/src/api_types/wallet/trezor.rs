@@ -3,14 +3,18 @@
 use super::coin_terms::CoinTerms;
 use super::recipe::{NewCollateral, RecipeStep, Task, describe_addition};
 
+const RECEIVE: &str =
+    "In that account, choose Receive. Confirm a new address on the Trezor, and copy it.";
+
 pub(super) fn list(terms: &CoinTerms, task: &Task) -> Vec<RecipeStep> {
     match task {
         Task::Register(new) => vec![
             RecipeStep::new(
-                "Add an account for the coin, one for each board. Never pay from it, since that \
-                 ends the registration. Your Trezor's backup covers it.",
+                "Add an account for the coin, one for each board. Suite allows that once the \
+                 previous account has been used. Never pay from it, since that ends the \
+                 registration. Your Trezor's backup covers it.",
             ),
-            RecipeStep::new("In that account, choose Receive, and copy a new address."),
+            RecipeStep::new(RECEIVE),
             enter_amount(terms, "In your daily account", new),
             add_payload(new),
             RecipeStep::new("Review it on the Trezor, and send."),
@@ -20,7 +24,7 @@ pub(super) fn list(terms: &CoinTerms, task: &Task) -> Vec<RecipeStep> {
                 "Send {} to the account that holds the collateral. Wait for one confirmation.",
                 describe_addition(terms, old, new)
             )),
-            RecipeStep::new("In that account, choose Receive, and copy a new address."),
+            RecipeStep::new(RECEIVE),
             enter_amount(terms, "In the same account", new),
             add_payload(new),
             RecipeStep::new(
