@@ -41,6 +41,11 @@ inBrowser(async (tab) => {
       await tap(selector);
       await tab.fill(selector, text);
     },
+    // The list that a tap opens is the browser's own, and no part of the page.
+    async select(selector, value) {
+      await page.waitForSelector(`${selector} option[value="${value}"]`);
+      await page.select(selector, value);
+    },
     async choose(selector, file) {
       const [chooser] = await Promise.all([page.waitForFileChooser(), tap(selector)]);
       await chooser.accept([file]);

@@ -124,11 +124,13 @@ class Story:
             if phone.order("read", "#close"):
                 return "done"
             steps = (it for it in ("add_coins", "end", "register", "replace") if it not in taken)
-            return next((it for it in steps if phone.order("read", f"[data-open={it}] textarea")), None)
+            return next((it for it in steps if phone.order("read", f"[data-open={it}] :is(textarea, select)")), None)
 
         while (step := wait(f"the step of {name} after {taken}", PATIENCE, find_next, pause=0.3)) != "done":
             if isinstance(self.wallet, BismuthWallet):
                 phone.sees("#open-step svg.qr")
+            else:
+                phone.choose_wallet("tool")
             if name in ("top-up", "new-board"):
                 phone.look(f"{name}-{step}")
             self.wallet.carry_out(step, lambda field: phone.sees(f"#open-step #{field} textarea")[0])

@@ -62,12 +62,14 @@ class Holder:
 
     def look(self, name):
         holder.look(self.phone, name, may_be_well=True)
-        for text in (*self.phone.order("read", "#page"), self.board.say("registry", "register")):
+        steps = self.board.say("registry", "register", "--wallet", "tool")
+        for text in (*self.phone.order("read", "#page"), steps):
             assert not OUR_HASH.search(text), text
 
     def send_by_tool(self):
         """Runs the page's command with --psbt, signs the file, and sends it. Returns the transaction's id."""
         coin, tool, file = self.coin, download_tool(self.downloads), self.downloads / "unsigned.psbt"
+        self.phone.choose_wallet("tool")
         [command] = self.phone.sees("#command textarea")
         command = command.replace("RPC-PORT", f"{RPC_PORT}/wallet/{self.name}")
         python, _, *words = shlex.split(command.replace("COOKIE-FILE", str(coin.directory / "regtest/.cookie")))
@@ -108,9 +110,10 @@ def register_cold(coin, cold):
     cold.look("address")
     cold.enter_reward(f"litecoin:{cold.reward.upper()}?label=rewards")
     phone.sees("#transaction[data-verdict=ok]")
-    phone.tap("#tool summary")
-    cold.look("transaction")
+    phone.choose_wallet("other")
     [payload] = phone.sees("#payload textarea")
+    phone.choose_wallet("tool")
+    cold.look("transaction")
     txid = cold.send_by_tool()
     cold.outpoint = f"{txid}:{find_output(coin, txid, COLLATERAL)}"
     assert payload in coin.call("gettransaction", txid, wallet=cold.name)["hex"], "tool and page differ"
@@ -121,8 +124,9 @@ def register_sorter(sorter):
     sorter.enter_reward(sorter.reward)
     phone.sees("#transaction[data-verdict=ok]")
     phone.tap("#transaction .switch :nth-child(2)")
+    phone.choose_wallet("other")
     [amount], [payload] = phone.sees("#amount textarea", str(2 * COLLATERAL)), phone.sees("#payload textarea")
-    assert payload in sorter.board.say("registry", "register", "--weight", "2")
+    assert payload in sorter.board.say("registry", "register", "--weight", "2", "--wallet", "other")
     # At first the holder takes the fee from the amount.
     sorter.send_by_library(Decimal(amount) - Decimal("0.0005"), payload)
     phone.sees("#page", "exactly one of its outputs")
@@ -183,6 +187,7 @@ def test_holders_register_from_their_own_wallets(network, pytestconfig):
         cold.phone.tap("nav a[href='#/settings']")
         cold.phone.tap("a[href='#/settings/leave']")
         cold.phone.tap("#begin")
+        # The page remembers the wallet.
         cold.phone.sees("#progress #command")
         cold.look("leave")
         cold.send_by_tool()

@@ -47,6 +47,11 @@ class Phone:
         self.taps, self.fields = self.taps + 1, self.fields + 1
         self.order("type", selector, text)
 
+    def choose_wallet(self, name: str) -> None:
+        """`name` is the wallet's for `registry register --wallet`."""
+        self.taps += 2
+        self.order("select", "select[name=wallet]", name)
+
     def sees(self, selector, text="", seconds=60):
         def has_text():
             shown = self.order("read", selector)
