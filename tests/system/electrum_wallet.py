@@ -17,8 +17,6 @@ from typing import Any
 from unittest.mock import Mock
 
 PACKAGE, FOLDER = sys.argv[1], Path(sys.argv[2])
-# In the smallest unit. Regtest has no estimates.
-FEE = 50_000
 
 
 class Refusal(Exception):
@@ -48,6 +46,10 @@ class Window:
             load("wallet").create_new_wallet(path=path, config=self.config, seed_type="standard")
         self.wallet = load("daemon").Daemon._load_wallet(path, None, config=self.config)
 
+    def is_newer_than_4_4(self) -> bool:
+        release = load("version").ELECTRUM_VERSION.split(".")
+        return (int(release[0]), int(release[1])) > (4, 4)
+
     def use_whole_coins(self) -> None:
         self.config.set_base_unit(load("util").decimal_point_to_base_unit_name(8))
 
@@ -66,12 +68,12 @@ class Window:
     def parse(self, lines: str) -> list[tuple[str, int | str]]:
         return [(output.scriptpubkey.hex(), output.value) for output in self.read_outputs(lines)]
 
-    def sign_payment(self, lines: str, spend_from: str | None) -> str:
+    def sign_payment(self, lines: str, spend_from: str | None, fee_units: int) -> str:
         coins = self.wallet.get_spendable_coins([spend_from] if spend_from else None)
         if has_module("fee_policy"):
-            fee = {"fee_policy": load("fee_policy").FixedFeePolicy(FEE)}
+            fee = {"fee_policy": load("fee_policy").FixedFeePolicy(fee_units)}
         else:
-            fee = {"fee": FEE}
+            fee = {"fee": fee_units}
         try:
             transaction = self.wallet.make_unsigned_transaction(coins=coins, outputs=self.read_outputs(lines), **fee)
         except load("util").NotEnoughFunds as error:

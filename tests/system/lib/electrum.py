@@ -16,6 +16,8 @@ from .holder_wallets import WalletRefusal
 from .litecoin import Litecoin
 
 COIN = 10**8
+# What each payment costs. Regtest has no estimates.
+FEE = Decimal("0.0005")
 DEBIAN_PYTHON = Path("/usr/bin/python3")
 
 
@@ -77,7 +79,7 @@ class Electrum:
 
     def pay(self, lines: str, *, spend_from: str | None = None) -> str:
         """Sends what *Pay to* reads, and returns the id. `spend_from` is an address in coin control. `!` is *Max*."""
-        raw = self.ask("sign_payment", lines, spend_from)
+        raw = self.ask("sign_payment", lines, spend_from, int(FEE * COIN))
         txid = self.coin.call("sendrawtransaction", raw)
         self.ask("add_transaction", raw)
         return txid
