@@ -269,7 +269,7 @@ fn send(text: &str, line: String) -> RecipeStep {
     RecipeStep::new(text).with_line("send", "Paste into the console", line)
 }
 
-/// A board shows no steps once the registration is mined, which may be before the holder has locked.
+/// A board shows no steps once the registration is mined, which may be before the lock is made.
 fn send_and_lock(line: String) -> [RecipeStep; 2] {
     let save = "First save the next step's line in a file, since your board stops showing it once \
                 the transaction is mined.";
