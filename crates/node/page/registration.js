@@ -17,6 +17,7 @@ import { Card, Fold, hint, html, useRef, useState } from "./ui.js";
 
 /** The verdicts on a transaction that say nothing against sending it. */
 const UNJUDGED = ["unchecked", "no_owner"];
+const LOCK_LABEL = "Lock it in the desktop wallet's console, also after restoring that wallet";
 
 /**
  * What the node knows of its registration and its earnings. `refresh` takes the answer to a POST, so that no
@@ -193,6 +194,7 @@ export function Registered(props) {
       <dt>This board</dt>
       <dd><code>${address}</code><br /><span class="soft">${entry.ip !== "0.0.0.0" && `at ${entry.ip}:${entry.port}`}</span></dd>
     </dl>
+    ${wallet?.lock_line && html`<${WalletField} id="relock" label=${LOCK_LABEL} rows=${3} text=${wallet.lock_line} />`}
     ${!transaction && html`<div class="fields"><a class="button" id="to-guide" href="#/change">Change or end it</a></div>`}
     ${!transaction && needsAddresses && html`<${Addresses} ...${props} />`}
   <//>`;

@@ -58,6 +58,9 @@ pub struct WalletDocument {
     /// Which wallets can register, and which cannot. Null without `coin`.
     #[serde(default)]
     pub needs: Option<String>,
+    /// The console's line that locks the registered collateral, if the desktop wallet stores locks.
+    #[serde(default)]
+    pub lock_line: Option<String>,
     /// Why a registration that was sent may not count.
     #[serde(default)]
     pub causes: Vec<String>,
@@ -122,18 +125,23 @@ impl WalletDocument {
             }
         }
 
-        // Leaving is offered only while there is no registration to send.
-        let leave_command = match &holder.registration.entry {
-            Some(entry) if transaction.is_none() => {
-                let data = format!("{}:{}:{}", entry.ip, entry.port, holder.address);
-                Some(format!("{TOOL} leave {} {}", terms.tool_options, shorten_node(&data)))
-            }
-            _ => None,
-        };
+        // Leaving and locking are offered only while there is no registration to send.
+        let mut leave_command = None;
+        let mut lock_line = None;
+        if let Some(entry) = &holder.registration.entry
+            && transaction.is_none()
+        {
+            let data = format!("{}:{}:{}", entry.ip, entry.port, holder.address);
+            let node = shorten_node(&data);
+            leave_command = Some(format!("{TOOL} leave {} {node}", terms.tool_options));
+            let collateral = terms.describe_collateral(entry.weight, Some(&entry.owner));
+            lock_line = desktop::write_lock_line(&terms, &collateral);
+        }
         Some(WalletDocument {
             coin: Some(terms.coin.to_string()),
             choices,
             leave_command,
+            lock_line,
             network_file: terms.needs_network_file.then(|| network.to_toml()),
             needs: Some(describe_needed_wallet(&terms.coin)),
             causes: terms.list_causes(),

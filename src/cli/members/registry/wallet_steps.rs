@@ -54,7 +54,13 @@ pub(super) fn print(
         return print_recipe(wallet, &step.recipes, wanted, out);
     }
     if is_registered {
-        return out.line("to change  add --weight, --reward or --leave");
+        if let Some(line) = &wallet.lock_line {
+            out.line(
+                "to lock   in the desktop wallet's console, also after restoring that wallet:",
+            )?;
+            out.verbatim(plain(line))?;
+        }
+        return out.line("to change add --weight, --reward or --leave");
     }
 
     let weight = wanted.weight.unwrap_or(1);

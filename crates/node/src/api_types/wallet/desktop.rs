@@ -84,7 +84,7 @@ impl Desktop<'_> {
 
         let mut steps = vec![self.ask_for_address("The collateral moves within your wallet.")];
         steps.extend(self.ask_for_outpoint(old));
-        steps.push(send(SEND, line));
+        steps.push(send(line));
         steps
     }
 
@@ -104,7 +104,7 @@ impl Desktop<'_> {
             self.ask_for_address("Stay in the new wallet."),
             RecipeStep::new(format!("{} {pay}", self.return_to_daily_wallet())),
             RecipeStep::new(open),
-            send(SEND, self.write_registration(&list_coins_of_address(), new)),
+            send(self.write_registration(&list_coins_of_address(), new)),
             self.put_own_wallet_away(),
         ]);
         steps
@@ -130,7 +130,7 @@ impl Desktop<'_> {
             RecipeStep::new(format!("{open} {}", self.open_console())),
         ];
         steps.extend(self.ask_for_outpoint(old));
-        steps.push(send(SEND, self.write_registration(&write_input(old), new)));
+        steps.push(send(self.write_registration(&write_input(old), new)));
         steps.push(self.put_own_wallet_away());
         steps
     }
@@ -265,21 +265,24 @@ impl Desktop<'_> {
     }
 }
 
-fn send(text: &str, line: String) -> RecipeStep {
-    RecipeStep::new(text).with_line("send", "Paste into the console", line)
+fn send(line: String) -> RecipeStep {
+    RecipeStep::new(SEND).with_line("send", "Paste into the console", line)
 }
 
-/// A board shows no steps once the registration is mined, which may be before the lock is made.
 fn send_and_lock(line: String) -> [RecipeStep; 2] {
-    let save = "First save the next step's line in a file, since your board stops showing it once \
-                the transaction is mined.";
     let lock = "Lock the collateral before you pay anything else. `listlockunspent` must then show \
-                that id. Do this again if you restore the wallet from a backup.";
+                that id. Once it is mined, your board shows such a line beside the registration.";
     let lock_line = format!("lockunspent false {} true", list_coins_of_address());
-    [
-        send(&format!("{save} {SEND}"), line),
-        RecipeStep::new(lock).with_line("lock", "Paste into the console", lock_line),
-    ]
+    [send(line), RecipeStep::new(lock).with_line("lock", "Paste into the console", lock_line)]
+}
+
+/// The line that locks a registered collateral for good. `None` unless the console can do that, and
+/// the board knows the collateral.
+pub(super) fn write_lock_line(terms: &CoinTerms, collateral: &OldCollateral) -> Option<String> {
+    if terms.console != Some(Console::StoredLocks) || collateral.outpoint.is_none() {
+        return None;
+    }
+    Some(format!("lockunspent false {} true", write_input(collateral)))
 }
 
 /// The call that lists the coins of the holder's address, also those that are not mined yet.

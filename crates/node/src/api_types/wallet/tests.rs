@@ -97,7 +97,6 @@ fn collateral_is_locked_for_good_or_gets_a_wallet_with_a_backup() {
     for task in [&register, &change] {
         let steps = desktop_steps("stored-locks", task);
         assert!(find_line(&steps, "lock").unwrap().ends_with(" true"));
-        assert!(steps[steps.len() - 2].text.starts_with("First save the next step's line"));
     }
     for console in ["one-wallet", "many-wallets"] {
         let steps = desktop_steps(console, &register);
@@ -106,6 +105,18 @@ fn collateral_is_locked_for_good_or_gets_a_wallet_with_a_backup() {
         assert!(steps[1].text.contains("Backup Wallet"));
         assert_eq!(find_line(&steps, "lock"), None);
     }
+}
+
+#[test]
+fn registered_collateral_has_a_line_that_locks_it_only_where_that_lasts() {
+    let lock_line = |coin| {
+        let terms = terms(coin, "");
+        desktop::write_lock_line(&terms, &terms.describe_collateral(1, Some(&outpoint())))
+    };
+
+    let txid = "ab".repeat(32);
+    let expected = format!(r#"lockunspent false '[{{"txid":"{txid}","vout":7}}]' true"#);
+    assert_eq!([lock_line("bitcoin"), lock_line("litecoin")], [Some(expected), None]);
 }
 
 #[test]
