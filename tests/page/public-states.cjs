@@ -280,7 +280,15 @@ function publicStates(village) {
     wallet: {
       coin: null,
       choices: [],
-      recipes: [{ wallet: "tool", title: "The coin's own command", needs_tool: true, steps: [runStep] }],
+      recipes: [
+        {
+          wallet: "tool",
+          title: "The coin's own command",
+          needs_tool: true,
+          network_file_name: "coin.toml",
+          steps: [runStep],
+        },
+      ],
       leave_command: null,
       network_file: 'name = "coin"',
       release: { url: "https://example.org/hypernode/1", keys: ["RW".padEnd(56, "Q")] },

@@ -179,7 +179,7 @@ function OpenStep({ step, masternode }) {
     ${caution(step.refusal)}
     <p>${step.text} ${step.expected_at !== null && `Expected ${expected(step.expected_at, now)}.`}</p>
     ${step.qr && html`<${QrCode} text=${step.qr} label="For your wallet to scan" />`}
-    ${step.recipes.length > 0 ? html`<${Recipes} recipes=${step.recipes} masternode=${masternode} isLeaving=${step.id === "end"} />` : fields}
+    ${step.recipes.length > 0 ? html`<${Recipes} recipes=${step.recipes} masternode=${masternode} />` : fields}
     ${step.id === "new_key" && html`<a class="button" href="#/settings/start-over/new-key">Get a new key</a>`}
   </div>`;
 }

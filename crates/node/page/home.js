@@ -1,6 +1,5 @@
 // The first screen, which says whether everything is all right: the homes, the monitors, and what waits for the owner.
 
-import { remember, remembered } from "./api.js";
 import { Restoring } from "./backup.js";
 import { count } from "./format.js";
 import { Health, joinCode } from "./health.js";
@@ -11,6 +10,7 @@ import { HAS_MONITORS } from "./monitor-words.js";
 import { Needs, findNeeds } from "./needs.js";
 import { SCREENS } from "./screens.js";
 import { Joining, NextSteps, nextSteps } from "./steps.js";
+import { useRemembered } from "./tools.js";
 import { html, useState } from "./ui.js";
 
 /** @import { Facts } from "./needs.js" */
@@ -50,17 +50,14 @@ function jumpTo(id) {
 /** @param {{live: import("./live.js").Live}} props */
 export function Home({ live }) {
   const overview = useOverview();
-  const [areStepsHidden, setStepsHidden] = useState(() => remembered(STEPS_HIDDEN) !== null);
+  const [areStepsHidden, setStepsHidden] = useRemembered(STEPS_HIDDEN);
   const facts = useFacts(overview);
   const [code, isGuest, isAlone] = [joinCode(overview), overview.access === "none", overview.member_count === 1];
   const isOutside = code !== undefined || overview.leaving === "left";
   const steps = areStepsHidden ? [] : nextSteps(overview, facts);
   const needs = findNeeds(overview, facts, steps.length === 0 && !overview.leaving);
-  function hideSteps() {
-    remember(STEPS_HIDDEN, "yes");
-    setStepsHidden(true);
-  }
-  const stepsCard = steps.length > 0 && html`<${NextSteps} key="steps" steps=${steps} onHide=${hideSteps} />`;
+  const stepsCard =
+    steps.length > 0 && html`<${NextSteps} key="steps" steps=${steps} onHide=${() => setStepsHidden("yes")} />`;
   const jump = isGuest
     ? ["login", "Log in"]
     : needs.total > 0 && ["needs", `${count(needs.total, "thing")} ${needs.total === 1 ? "needs" : "need"} you`];

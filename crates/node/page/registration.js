@@ -7,17 +7,15 @@ import { coins, expected } from "./format.js";
 import { useOverview, usePolled } from "./live.js";
 import { Checklist, countDone } from "./steps.js";
 import { QrCode } from "./qr.js";
-import { Recipes, WalletField } from "./recipes.js";
-import { CONFIGURED, Field, IfWriting, Outcome, Switch, useControls } from "./tools.js";
+import { Recipes, Steps, WalletField } from "./recipes.js";
+import { CONFIGURED, Field, IfWriting, Outcome, Switch, useControls, useRemembered } from "./tools.js";
 import { Card, Fold, hint, html, useRef, useState } from "./ui.js";
 
 /** @import { Masternode, Transaction } from "./types.js" */
 /** @typedef {{masternode: Masternode, onSaved: (answer?: Masternode) => void}} Props */
-/** @typedef {NonNullable<Masternode["wallet"]>} Wallet */
 
 /** The verdicts on a transaction that say nothing against sending it. */
 const UNJUDGED = ["unchecked", "no_owner"];
-const LOCK_LABEL = "Lock it in the desktop wallet's console, also after restoring that wallet";
 
 /**
  * What the node knows of its registration and its earnings. `refresh` takes the answer to a POST, so that no
@@ -88,7 +86,7 @@ function Addresses({ isNeeded, onEdit, ...props }) {
 /** @param {{operation: string, data: string, masternode: Masternode}} props */
 function Instructions({ operation, data, masternode }) {
   const { wallet, link } = masternode;
-  if (wallet?.coin) return html`<${Weights} ...${{ wallet, masternode }} />`;
+  if (wallet?.coin) return html`<${Weights} masternode=${masternode} />`;
   if (wallet) return html`<${Recipes} recipes=${wallet.recipes} masternode=${masternode} />`;
   return html`
     <p>With your wallet, send 0 coins from that address to itself, with these two fields:</p>
@@ -99,11 +97,12 @@ function Instructions({ operation, data, masternode }) {
   `;
 }
 
-/** On Bitcoin's relatives, each weight has its own transaction. @param {{wallet: Wallet, masternode: Masternode}} props */
-function Weights({ wallet: { choices, unit }, masternode }) {
-  const [chosen, choose] = useState("0");
+/** On Bitcoin's relatives, each weight has its own transaction. @param {Props} props */
+function Weights({ masternode }) {
+  const { choices = [], unit } = masternode.wallet ?? {};
+  const [chosen, choose] = useRemembered("weight");
   const options = choices.map(({ amount }) => ({ title: `${amount} ${unit}` }));
-  return html`<${Switch} label="Collateral" ...${{ options, chosen }} onChoose=${choose} />
+  return html`<${Switch} label="Collateral" options=${options} chosen=${chosen || "0"} onChoose=${choose} />
     <${Recipes} recipes=${choices[Number(chosen)].recipes} masternode=${masternode} />`;
 }
 
@@ -194,7 +193,7 @@ export function Registered(props) {
       <dt>This board</dt>
       <dd><code>${address}</code><br /><span class="soft">${entry.ip !== "0.0.0.0" && `at ${entry.ip}:${entry.port}`}</span></dd>
     </dl>
-    ${wallet?.lock_line && html`<${WalletField} id="relock" label=${LOCK_LABEL} rows=${3} text=${wallet.lock_line} />`}
+    ${wallet?.keeping && html`<${Steps} steps=${[wallet.keeping]} ...${props} />`}
     ${!transaction && html`<div class="fields"><a class="button" id="to-guide" href="#/change">Change or end it</a></div>`}
     ${!transaction && needsAddresses && html`<${Addresses} ...${props} />`}
   <//>`;

@@ -1,5 +1,6 @@
 // The parts that all forms share.
 
+import { remember, remembered } from "./api.js";
 import { useOverview } from "./live.js";
 import { Problem, hint, html, useRef, useState } from "./ui.js";
 
@@ -32,6 +33,17 @@ export function Switch({ label, options, chosen, onChoose }) {
 /** An `onInput` that passes on the field's text. @param {(text: string) => void} set */
 export function typed(set) {
   return (/** @type {{target: HTMLInputElement}} */ event) => set(event.target.value);
+}
+
+/** A choice that outlasts a reload. @param {string} key @returns {[string, (value: string) => void]} */
+export function useRemembered(key) {
+  const [value, setValue] = useState(remembered(key) ?? "");
+  /** @param {string} chosen */
+  function choose(chosen) {
+    remember(key, chosen);
+    setValue(chosen);
+  }
+  return [value, choose];
 }
 
 /** @type {{isBusy: boolean, result?: any, error: import("./api.js").Failure | null}} */

@@ -58,9 +58,9 @@ pub struct WalletDocument {
     /// Which wallets can register, and which cannot. Null without `coin`.
     #[serde(default)]
     pub needs: Option<String>,
-    /// The console's line that locks the registered collateral, if the desktop wallet stores locks.
+    /// How to keep the registered collateral from being spent.
     #[serde(default)]
-    pub lock_line: Option<String>,
+    pub keeping: Option<RecipeStep>,
     /// Why a registration that was sent may not count.
     #[serde(default)]
     pub causes: Vec<String>,
@@ -127,7 +127,7 @@ impl WalletDocument {
 
         // Leaving and locking are offered only while there is no registration to send.
         let mut leave_command = None;
-        let mut lock_line = None;
+        let mut keeping = None;
         if let Some(entry) = &holder.registration.entry
             && transaction.is_none()
         {
@@ -135,13 +135,13 @@ impl WalletDocument {
             let node = shorten_node(&data);
             leave_command = Some(format!("{TOOL} leave {} {node}", terms.tool_options));
             let collateral = terms.describe_collateral(entry.weight, Some(&entry.owner));
-            lock_line = desktop::write_lock_line(&terms, &collateral);
+            keeping = Some(desktop::describe_keeping(&terms, &collateral));
         }
         Some(WalletDocument {
             coin: Some(terms.coin.to_string()),
             choices,
             leave_command,
-            lock_line,
+            keeping,
             network_file: terms.needs_network_file.then(|| network.to_toml()),
             needs: Some(describe_needed_wallet(&terms.coin)),
             causes: terms.list_causes(),

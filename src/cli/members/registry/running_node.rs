@@ -19,7 +19,7 @@ use hypernode_node::api_types::{GivenChange, LedgerDocument, MasternodeDocument}
 use hypernode_node::host::clock::{SystemClock, sleep};
 
 use super::replay::{Replay, ReplayExtent, newest_block, replay};
-use super::wallet_steps::{self, LEAVE_PATH, WantedSteps};
+use super::wallet_steps::{LEAVE_PATH, WalletSteps, WantedSteps};
 use crate::cli::health::status::{Lines, holder};
 
 const POLL_PAUSE: Duration = Duration::from_millis(100);
@@ -112,6 +112,8 @@ pub(super) fn prepare_registration(
     }
 
     let (text, document) = fetch_when_checked(api)?;
+    // This may refuse the options, and so comes before any advice.
+    let wallet_steps = WalletSteps::find(api, &document, wanted)?;
     if global.json && wanted.leave {
         out.line(api.fetch_text(LEAVE_PATH)?)?;
     } else if global.json {
@@ -123,7 +125,9 @@ pub(super) fn prepare_registration(
         holder::add_registration(&mut lines, &document, now, global.config());
         out.line(lines.render().trim_end())?;
         print_how_to_leave(&document, out)?;
-        wallet_steps::print(api, &document, wanted, out)?;
+        if let Some(steps) = wallet_steps {
+            steps.print(out)?;
+        }
     }
     Ok(if is_well(&document.status) { Exit::Done } else { Exit::Failed })
 }

@@ -5,10 +5,11 @@ use std::io::{self, IsTerminal};
 use hypernode_cli_support::error::CommandError;
 use hypernode_cli_support::input::api::ApiClient;
 use hypernode_cli_support::text::output::Output;
+use hypernode_core::report::holder::Stage;
 use hypernode_core::types::text::plain;
 use hypernode_node::api_types::MasternodeDocument;
 use hypernode_node::api_types::change::ChangeDocument;
-use hypernode_node::api_types::wallet::{Recipe, RecipeStep, WalletDocument};
+use hypernode_node::api_types::wallet::{Blank, Recipe, RecipeStep, WalletDocument, WeightChoice};
 
 use crate::cli::input::answer;
 
@@ -33,46 +34,108 @@ impl WantedSteps {
     }
 }
 
-/// Prints the steps of the transaction that is to be sent next, on one of Bitcoin's relatives.
-pub(super) fn print(
-    api: &ApiClient,
-    document: &MasternodeDocument,
-    wanted: &WantedSteps,
-    out: &mut Output,
-) -> Result<(), CommandError> {
-    let Some(wallet) = document.coin_wallet() else { return Ok(()) };
-    if let Some(change) = preview_change(api, document, wanted)? {
-        return print_preview(wallet, &change, wanted, out);
-    }
-
-    // A board that is not registered may be meant as a second one, whatever the node proposes.
-    let is_registered = document.status.transaction.is_none();
-    if let Some(change) = &document.change
-        && (change.is_begun || is_registered)
-        && let Some(step) = change.next_step()
-    {
-        return print_recipe(wallet, &step.recipes, wanted, out);
-    }
-    if is_registered {
-        if let Some(line) = &wallet.lock_line {
-            out.line(
-                "to lock   in the desktop wallet's console, also after restoring that wallet:",
-            )?;
-            out.verbatim(plain(line))?;
-        }
-        return out.line("to change add --weight, --reward or --leave");
-    }
-
-    let weight = wanted.weight.unwrap_or(1);
-    let Some(choice) = wallet.choices.iter().find(|choice| choice.weight == weight) else {
-        return out.line(plain(wallet.needs.as_deref().unwrap_or_default()));
-    };
-    let amount = format!("{} {}", plain(&choice.amount), plain(&wallet.unit));
-    out.line(format_args!("weight    {weight}, for {amount}; --weight shows another"))?;
-    print_recipe(wallet, &choice.recipes, wanted, out)
+/// The transaction that a holder is to send next, on one of Bitcoin's relatives.
+pub(super) struct WalletSteps<'a> {
+    document: &'a MasternodeDocument,
+    wallet: &'a WalletDocument,
+    wanted: &'a WantedSteps,
+    /// The change that the options ask for. The node does not begin it.
+    preview: Option<ChangeDocument>,
 }
 
-/// The change of a standing registration that the options ask for. The node does not begin it.
+impl<'a> WalletSteps<'a> {
+    /// `None` on other coins. Fails if the options ask for steps that do not exist.
+    pub(super) fn find(
+        api: &ApiClient,
+        document: &'a MasternodeDocument,
+        wanted: &'a WantedSteps,
+    ) -> Result<Option<WalletSteps<'a>>, CommandError> {
+        let Some(wallet) = document.coin_wallet() else { return Ok(None) };
+        let preview = preview_change(api, document, wanted)?;
+        let steps = WalletSteps { document, wallet, wanted, preview };
+
+        let recipes = steps.recipes();
+        if let Some(name) = &wanted.wallet
+            && !recipes.is_empty()
+            && find(recipes, name).is_none()
+        {
+            return Err(unknown_wallet_error(recipes));
+        }
+        Ok(Some(steps))
+    }
+
+    /// Prints the steps for the wallet that is named. Without a name it asks at a terminal, and
+    /// otherwise lists the wallets.
+    pub(super) fn print(&self, out: &mut Output) -> Result<(), CommandError> {
+        self.print_introduction(out)?;
+        let recipes = self.recipes();
+        if recipes.is_empty() {
+            return Ok(());
+        }
+
+        let chosen = match &self.wanted.wallet {
+            Some(name) => find(recipes, name),
+            None => ask(recipes, out)?,
+        };
+        let Some(recipe) = chosen else {
+            return out.line("Add --wallet and its name to see the steps.");
+        };
+
+        if recipe.registers && self.document.status.registration.stage == Stage::Refused {
+            out.line("\nWhy a registration may not count:")?;
+            for cause in &self.wallet.causes {
+                out.line(format_args!("-   {}", plain(cause)))?;
+            }
+        }
+        let tool_steps = if recipe.needs_tool { self.wallet.tool_steps.as_slice() } else { &[] };
+        for (index, step) in tool_steps.iter().chain(&recipe.steps).enumerate() {
+            print_step(&format!("{}.", index + 1), step, out)?;
+        }
+        Ok(())
+    }
+
+    fn print_introduction(&self, out: &mut Output) -> Result<(), CommandError> {
+        if let Some(change) = &self.preview {
+            return print_preview(change, out);
+        }
+        if self.open_change().is_some() {
+            return Ok(());
+        }
+        if let Some(keeping) = &self.wallet.keeping {
+            out.line("to change add a higher --weight, --reward or --leave")?;
+            return print_step("-", keeping, out);
+        }
+
+        match self.choice() {
+            Some(WeightChoice { weight, amount, .. }) => out.line(format_args!(
+                "weight    {weight}, for {} {}; --weight shows another",
+                plain(amount),
+                plain(&self.wallet.unit)
+            )),
+            None => out.line(plain(self.wallet.needs.as_deref().unwrap_or_default())),
+        }
+    }
+
+    fn recipes(&self) -> &[Recipe] {
+        match self.preview.as_ref().or(self.open_change()) {
+            Some(change) => change.next_step().map_or(&[], |step| &step.recipes),
+            None => self.choice().map_or(&[], |choice| &choice.recipes),
+        }
+    }
+
+    /// A board that is not registered may be meant as a second one, whatever the node proposes.
+    fn open_change(&self) -> Option<&'a ChangeDocument> {
+        let change = self.document.change.as_ref()?;
+        let is_registered = self.document.status.transaction.is_none();
+        (!change.is_done && (change.is_begun || is_registered)).then_some(change)
+    }
+
+    fn choice(&self) -> Option<&'a WeightChoice> {
+        let weight = self.wanted.weight.unwrap_or(1);
+        self.wallet.choices.iter().find(|choice| choice.weight == weight)
+    }
+}
+
 fn preview_change(
     api: &ApiClient,
     document: &MasternodeDocument,
@@ -84,7 +147,7 @@ fn preview_change(
     if document.status.transaction.is_none()
         && let Some(entry) = &document.status.registration.entry
         && let Some(weight) = wanted.weight
-        && weight != entry.weight
+        && weight > entry.weight
     {
         let path = format!("/v1/masternode/change?kind=top_up&weight={weight}");
         return api.fetch_json(&path).map(Some);
@@ -92,68 +155,31 @@ fn preview_change(
     Ok(None)
 }
 
-fn print_preview(
-    wallet: &WalletDocument,
-    change: &ChangeDocument,
-    wanted: &WantedSteps,
-    out: &mut Output,
-) -> Result<(), CommandError> {
+fn print_preview(change: &ChangeDocument, out: &mut Output) -> Result<(), CommandError> {
     out.line(format_args!("\n{}. {}", plain(&change.headline), plain(&change.summary)))?;
     for cost in &change.costs {
         out.line(format_args!("{}: {}", plain(&cost.label), plain(&cost.text)))?;
     }
 
     let Some(step) = change.next_step() else { return Ok(()) };
-    out.line(plain(step.obstacle.as_ref().unwrap_or(&step.text)))?;
-    print_recipe(wallet, &step.recipes, wanted, out)
+    out.line(plain(step.obstacle.as_ref().unwrap_or(&step.text)))
 }
 
-/// Prints the steps for the wallet that is named. Without a name it asks at a terminal, and
-/// otherwise lists the wallets.
-fn print_recipe(
-    wallet: &WalletDocument,
-    recipes: &[Recipe],
-    wanted: &WantedSteps,
-    out: &mut Output,
-) -> Result<(), CommandError> {
-    if recipes.is_empty() {
-        return Ok(());
-    }
-    let chosen = match &wanted.wallet {
-        Some(name) => Some(find(recipes, name).ok_or_else(|| unknown_wallet_error(recipes))?),
-        None => ask(recipes, out)?,
-    };
-    let Some(recipe) = chosen else {
-        return out.line("Add --wallet and its name to see the steps.");
-    };
+fn print_step(mark: &str, step: &RecipeStep, out: &mut Output) -> Result<(), CommandError> {
+    out.line(format_args!("\n{mark:<2}  {}", plain(&step.text)))?;
 
-    out.line(format_args!("\n{}", plain(&recipe.title)))?;
-    let tool_steps = if recipe.needs_tool { wallet.tool_steps.as_slice() } else { &[] };
-    for (index, step) in tool_steps.iter().chain(&recipe.steps).enumerate() {
-        print_step(index + 1, step, out)?;
+    // What is to be copied is not indented, since some wallets refuse spaces before a line.
+    for link in &step.links {
+        out.verbatim(plain(link))?;
     }
-    if wanted.leave {
-        return Ok(());
+    if let Some(line) = &step.line {
+        out.line(format_args!("    {}:", plain(&line.label)))?;
+        for row in line.text.lines() {
+            out.verbatim(plain(row))?;
+        }
     }
-
-    out.line("\nSent it, and it does not count?")?;
-    for cause in &wallet.causes {
-        out.line(format_args!("-   {}", plain(cause)))?;
-    }
-    Ok(())
-}
-
-fn print_step(number: usize, step: &RecipeStep, out: &mut Output) -> Result<(), CommandError> {
-    let mut text = step.text.clone();
-    for blank in &step.blanks {
-        text += &format!(" {} takes the place of {} below.", blank.label, blank.name);
-    }
-    out.line(format_args!("\n{number}.  {}", plain(&text)))?;
-
-    // These are not indented, since some wallets refuse a line that begins with spaces.
-    let lines = step.line.iter().flat_map(|line| line.text.lines());
-    for line in step.links.iter().map(String::as_str).chain(lines) {
-        out.verbatim(plain(line))?;
+    for Blank { name, label, .. } in &step.blanks {
+        out.line(format_args!("    {} takes the place of {} below.", plain(label), plain(name)))?;
     }
     Ok(())
 }
@@ -177,6 +203,7 @@ fn ask<'a>(recipes: &'a [Recipe], out: &mut Output) -> Result<Option<&'a Recipe>
         if let Some(recipe) = numbered.or_else(|| find(recipes, &typed)) {
             return Ok(Some(recipe));
         }
+        out.line("That is none of these.")?;
     }
 }
 
@@ -186,6 +213,6 @@ fn find<'a>(recipes: &'a [Recipe], name: &str) -> Option<&'a Recipe> {
 
 fn unknown_wallet_error(recipes: &[Recipe]) -> CommandError {
     let names: Vec<&str> = recipes.iter().map(|recipe| recipe.wallet.as_str()).collect();
-    CommandError::usage("--wallet: this coin has no steps for that wallet")
+    CommandError::usage("--wallet: no wallet of this coin has that name")
         .action(format!("give one of {}", names.join(", ")))
 }

@@ -154,20 +154,31 @@ fn is_ipv4(host: &HostPort) -> bool {
 fn check_coin_options(network: &Network) -> Option<String> {
     let profile = match CoinProfile::read_options(network) {
         Ok(profile) => profile,
-        Err(error) => return Some(format!("boards ignore `register_with`: {error}")),
+        Err(error) => {
+            let options = network.register_command()?;
+            return Some(format!("boards ignore all of `register_with = {options:?}`: {error}"));
+        }
     };
-
-    let is_complete = profile.ticker.is_some()
-        && profile.rpc_port.is_some()
-        && profile.folder.is_some()
-        && profile.console.is_some();
-    if is_complete || Coin::of(network)?.has_name() {
+    if Coin::of(network)?.has_name() {
         return None;
     }
-    let note = "holders' steps have blanks until `register_with` describes the coin, as in \
-                \"--ticker VTC --rpc-port 5888 --folder Vertcoin --console stored-locks\". The id \
-                stays the same";
-    Some(note.to_owned())
+
+    let options = [
+        ("--ticker", profile.ticker.is_some()),
+        ("--rpc-port", profile.rpc_port.is_some()),
+        ("--folder", profile.folder.is_some()),
+        ("--console", profile.console.is_some()),
+    ];
+    let missing = options.into_iter().filter(|(_, is_given)| !is_given);
+    let missing: Vec<&str> = missing.map(|(name, _)| name).collect();
+    if missing.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "holders' steps have blanks until `register_with` has {}, each with its value. The id \
+         stays the same",
+        missing.join(", ")
+    ))
 }
 
 /// Says what the majority of a group can do. `None` if the group is empty.

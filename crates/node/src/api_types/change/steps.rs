@@ -315,7 +315,7 @@ impl Planner<'_> {
     ) -> Vec<Recipe> {
         let reward = self.situation.wanted_reward(self.goal).map_or("", String::as_str);
         let Some(new) = terms.plan_collateral(self.new_data(), self.goal.weight, reward) else {
-            return vec![make_tool_recipe(command)];
+            return vec![make_tool_recipe(command, true)];
         };
         let task = match old {
             Some(old) => Task::Change(old, new),

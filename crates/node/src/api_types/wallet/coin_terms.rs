@@ -64,7 +64,7 @@ impl CoinTerms {
         match self.coin.to_string().as_str() {
             "litecoin" => "0.01 LTC for fees",
             "dogecoin" => "1 DOGE for fees",
-            _ => "enough for a few fees",
+            _ => "ten times the fee of a payment",
         }
     }
 
@@ -92,10 +92,13 @@ impl CoinTerms {
         OldCollateral { amount: self.amount_of(weight), outpoint: outpoint.map(str::to_owned) }
     }
 
-    /// Why a registration that was sent may not count. The ledger shows nothing in the first two cases.
+    /// Why a registration that was sent may not count. The ledger shows nothing in the first three cases.
     pub(super) fn list_causes(&self) -> Vec<String> {
         let collateral = self.show(self.collateral);
         vec![
+            "The wallet said \"Insufficient funds\", and sent nothing. It needs coins for the fee \
+             besides the collateral, and a payment to it may need a confirmation first."
+                .to_owned(),
             "It is not mined yet. Look in your wallet, and do not send it again while it waits."
                 .to_owned(),
             "It lacks the data (OP_RETURN), or the data is cut off or was entered as text. The \
@@ -107,10 +110,10 @@ impl CoinTerms {
             ),
             "Two outputs had exactly that amount, such as the collateral and the change."
                 .to_owned(),
-            "It was sent twice, or a change did not spend the old collateral. The earlier \
-             registration then stands."
+            "It was sent twice, or a change did not spend the old collateral. Only one \
+             registration then counts, and your board names its collateral."
                 .to_owned(),
-            "In each case you have paid only the fee. The coins are at the address that you took \
+            "In each case you have paid at most a fee. The coins are at the address that you took \
              from your wallet. To try again, repeat the step that sends the registration. If you \
              have locked or frozen those coins, first undo that under coin control or Addresses, \
              and begin with a new address."

@@ -15,9 +15,10 @@ const OLD_TXID: &str = "OLD-TXID";
 const OLD_VOUT: &str = "OLD-VOUT";
 const WALLET_FILE_OPTION: &str = "-wallet=collateral.dat";
 const IF_BY_TOOL: &str = "If you have registered with our tool, choose that here instead.";
-const SEND: &str = "If the wallet has a passphrase, first type `walletpassphrase \"PASSPHRASE\" \
-                    120`. The console rightly warns of scammers, so check that this line has no \
-                    address but yours. Paste it once. The answer is the transaction's id.";
+const SEND: &str = "If the wallet has a passphrase, first type `walletpassphrase \"…\" 120`, with it \
+                    between the quotes. The console rightly warns of scammers, so check that this \
+                    line has no address but yours. Paste it once. The answer is the transaction's id.";
+const NEVER_PAY: &str = "Never pay from that wallet, since that ends the registration.";
 
 pub(super) fn list_for_known_console(terms: &CoinTerms, task: &Task) -> Vec<RecipeStep> {
     match terms.console {
@@ -94,8 +95,8 @@ impl Desktop<'_> {
         let amount = self.terms.show(new.amount);
         let fees = self.terms.describe_fees();
         let pay = format!(
-            "From there, or from anywhere, send {amount} and {fees} to that address, as one sum. \
-             Wait for one confirmation."
+            "From there, or from anywhere, send {amount} and {fees} to that address. Wait for one \
+             confirmation."
         );
         let open = format!("{} {}", self.open_own_wallet(), self.open_console());
 
@@ -147,18 +148,15 @@ impl Desktop<'_> {
     }
 
     fn make_own_wallet(&self) -> Vec<RecipeStep> {
-        let why = "This wallet forgets locks when it restarts, so each board's collateral gets a \
-                   wallet of its own, which pays nothing else.";
+        let why = format!("The collateral gets a wallet of its own. {NEVER_PAY}");
         // In a shared wallet, a change for one board could pay its fee from the other's collateral.
-        let name = "If this board has such a wallet already, keep it. If another board has that \
-                    name, take a new one in all steps.";
+        let name = "If another board has that name, take a new one in all steps.";
         let back_up = "In the new wallet, choose File > Backup Wallet, and keep the file on another \
                        disk. Your old backups do not cover these coins.";
 
         if self.console != Console::OneWallet {
-            let make = "Choose File > Create Wallet, name it `collateral`, and give it a \
-                        passphrase. Without that menu, type `createwallet collateral` into the \
-                        console.";
+            let make =
+                "Choose File > Create Wallet, name it `collateral`, and give it a passphrase.";
             return vec![RecipeStep::new(format!("{why} {make} {name}")), RecipeStep::new(back_up)];
         }
 
@@ -202,15 +200,12 @@ impl Desktop<'_> {
     }
 
     fn put_own_wallet_away(&self) -> RecipeStep {
-        RecipeStep::new(format!(
-            "Wait for one confirmation. {} Never pay from the collateral's wallet, since that ends \
-             the registration.",
-            match self.console {
-                Console::OneWallet => "From then on, start the program as usual.",
-                Console::ManyWallets | Console::StoredLocks =>
-                    "Then choose your daily wallet again.",
-            }
-        ))
+        if self.console == Console::OneWallet {
+            return RecipeStep::new(
+                "Wait for one confirmation. From then on, start the program as usual.",
+            );
+        }
+        RecipeStep::new("At once, choose your daily wallet again in the main window.")
     }
 
     fn open_console(&self) -> &'static str {
@@ -224,7 +219,8 @@ impl Desktop<'_> {
     }
 
     fn ask_for_address(&self, lead: &str) -> RecipeStep {
-        let text = format!("{lead} {} Ask it for a new address.", self.open_console());
+        let text =
+            format!("{lead} {} Ask it for a new address, and note that down.", self.open_console());
         RecipeStep::new(text)
             .with_line("address", "Paste into the console", "getnewaddress")
             .giving_address()
@@ -245,7 +241,11 @@ impl Desktop<'_> {
             self.terms.show(old.amount)
         );
         let step = RecipeStep::new(text).with_line("list", "Paste into the console", line);
-        Some(step.with_blank(OLD_TXID, "Its txid").with_blank(OLD_VOUT, "Its vout"))
+        Some(step.with_blank(OLD_TXID, "Its txid", "[0-9a-f]{64}").with_blank(
+            OLD_VOUT,
+            "Its vout",
+            "[0-9]{1,5}",
+        ))
     }
 
     fn write_registration(&self, inputs: &str, new: &NewCollateral) -> String {
@@ -276,13 +276,18 @@ fn send_and_lock(line: String) -> [RecipeStep; 2] {
     [send(line), RecipeStep::new(lock).with_line("lock", "Paste into the console", lock_line)]
 }
 
-/// The line that locks a registered collateral for good. `None` unless the console can do that, and
-/// the board knows the collateral.
-pub(super) fn write_lock_line(terms: &CoinTerms, collateral: &OldCollateral) -> Option<String> {
+/// How to keep a registered collateral from being spent. It has a line if the console can lock the
+/// collateral for good, and the board knows which one it is.
+pub(super) fn describe_keeping(terms: &CoinTerms, collateral: &OldCollateral) -> RecipeStep {
+    let step = RecipeStep::new(
+        "Spending the collateral ends the registration. Keep it locked, frozen, or in a wallet \
+         that pays nothing else.",
+    );
     if terms.console != Some(Console::StoredLocks) || collateral.outpoint.is_none() {
-        return None;
+        return step;
     }
-    Some(format!("lockunspent false {} true", write_input(collateral)))
+    let line = format!("lockunspent false {} true", write_input(collateral));
+    step.with_line("relock", "In the desktop wallet's console, also after you restore it", line)
 }
 
 /// The call that lists the coins of the holder's address, also those that are not mined yet.

@@ -14,6 +14,8 @@ use crate::api_types::change::LabelledText;
 
 /// Stands in a line for the address that is to hold the coins.
 pub(super) const ADDRESS: &str = "YOUR-ADDRESS";
+/// The name of the row for all wallets that cannot register.
+const UNFIT_WALLET: &str = "phone";
 
 /// What to do in one wallet.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -23,6 +25,10 @@ pub struct Recipe {
     pub title: String,
     /// Whether `tool_steps` come before the steps.
     pub needs_tool: bool,
+    /// The name under which the command expects the wallet's `network_file`, if it needs that.
+    pub network_file_name: Option<String>,
+    /// Whether the steps send a registration to which the wallet's `causes` apply.
+    pub registers: bool,
     pub steps: Vec<RecipeStep>,
 }
 
@@ -45,6 +51,8 @@ pub struct Blank {
     /// The word that stands for it in lines.
     pub name: String,
     pub label: String,
+    /// A regular expression for the whole value.
+    pub pattern: String,
 }
 
 /// The one transaction that a holder is to send.
@@ -93,19 +101,19 @@ const WALLETS: [Wallet; 9] = [
     },
     Wallet {
         name: "desktop-new",
-        title: "Desktop wallet like Bitcoin 23 or newer",
+        title: "Desktop, like Bitcoin 23 on",
         is_offered: |terms| terms.console.is_none(),
         steps: |terms, task| desktop::list_after_test(terms, task, Console::StoredLocks),
     },
     Wallet {
         name: "desktop-middle",
-        title: "Desktop wallet like Litecoin 0.21",
+        title: "Desktop, like Litecoin 0.21",
         is_offered: |terms| terms.console.is_none(),
         steps: |terms, task| desktop::list_after_test(terms, task, Console::ManyWallets),
     },
     Wallet {
         name: "desktop-old",
-        title: "Desktop wallet like Dogecoin 1.14",
+        title: "Desktop, like Dogecoin 1.14",
         is_offered: |terms| terms.console.is_none(),
         steps: |terms, task| desktop::list_after_test(terms, task, Console::OneWallet),
     },
@@ -117,7 +125,7 @@ const WALLETS: [Wallet; 9] = [
     },
     Wallet {
         name: "electrum-ltc",
-        title: "Electrum-LTC, or an older Electrum",
+        title: "Electrum-LTC, older Electrum",
         is_offered: |terms| terms.may_be_one_of(&["bitcoin", "litecoin"]),
         steps: electrum::list_for_older,
     },
@@ -128,14 +136,14 @@ const WALLETS: [Wallet; 9] = [
         steps: trezor::list,
     },
     Wallet {
-        name: "phone",
-        title: "Phone wallet, Ledger Live or exchange",
+        name: UNFIT_WALLET,
+        title: "Phone, Ledger Live, exchange",
         is_offered: |_| true,
         steps: list_for_unfit_wallet,
     },
     Wallet {
         name: "other",
-        title: "Another wallet that can add data",
+        title: "Another wallet",
         is_offered: |_| true,
         steps: list_for_any_wallet,
     },
@@ -150,32 +158,38 @@ impl RecipeStep {
         RecipeStep { line: Some(LabelledText::new(id, label, text)), ..self }
     }
 
-    pub(super) fn with_blank(mut self, name: &str, label: &str) -> RecipeStep {
-        self.blanks.push(Blank { name: name.to_owned(), label: label.to_owned() });
+    pub(super) fn with_blank(mut self, name: &str, label: &str, pattern: &str) -> RecipeStep {
+        let blank =
+            Blank { name: name.to_owned(), label: label.to_owned(), pattern: pattern.to_owned() };
+        self.blanks.push(blank);
         self
     }
 
-    /// The wallet shows the address in this step.
+    /// The wallet shows the address in this step. It checks the address itself before it pays, so
+    /// the pattern need only keep other text out of a line.
     pub(super) fn giving_address(self) -> RecipeStep {
-        self.with_blank(ADDRESS, "The address that your wallet shows")
+        self.with_blank(ADDRESS, "The address that your wallet shows", "[0-9A-Za-z]{26,90}")
     }
 }
 
 /// The steps of each wallet that the coin has. `command` does the same with our tool, which comes
 /// first unless the desktop wallet can keep the collateral safe by itself.
 pub(crate) fn list_recipes(terms: &CoinTerms, task: &Task, command: &str) -> Vec<Recipe> {
+    let registers = !matches!(task, Task::Leave(_));
     let mut recipes = Vec::new();
     for wallet in WALLETS.iter().filter(|wallet| (wallet.is_offered)(terms)) {
         recipes.push(Recipe {
             wallet: wallet.name.to_owned(),
             title: wallet.title.to_owned(),
             needs_tool: false,
+            network_file_name: None,
+            registers: registers && wallet.name != UNFIT_WALLET,
             steps: (wallet.steps)(terms, task),
         });
     }
 
     let place = if terms.console == Some(Console::StoredLocks) { 1 } else { 0 };
-    recipes.insert(place, tool::make_tool_recipe(command));
+    recipes.insert(place, tool::make_tool_recipe(command, registers));
     recipes
 }
 

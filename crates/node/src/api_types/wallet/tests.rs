@@ -100,7 +100,7 @@ fn collateral_is_locked_for_good_or_gets_a_wallet_with_a_backup() {
     }
     for console in ["one-wallet", "many-wallets"] {
         let steps = desktop_steps(console, &register);
-        assert!(steps[0].text.contains("a wallet of its own"));
+        assert!(steps[0].text.contains("a wallet of its own. Never pay from that wallet"));
         assert!(steps[0].text.contains("If another board has that name"));
         assert!(steps[1].text.contains("Backup Wallet"));
         assert_eq!(find_line(&steps, "lock"), None);
@@ -111,7 +111,8 @@ fn collateral_is_locked_for_good_or_gets_a_wallet_with_a_backup() {
 fn registered_collateral_has_a_line_that_locks_it_only_where_that_lasts() {
     let lock_line = |coin| {
         let terms = terms(coin, "");
-        desktop::write_lock_line(&terms, &terms.describe_collateral(1, Some(&outpoint())))
+        let collateral = terms.describe_collateral(1, Some(&outpoint()));
+        desktop::describe_keeping(&terms, &collateral).line.map(|line| line.text)
     };
 
     let txid = "ab".repeat(32);

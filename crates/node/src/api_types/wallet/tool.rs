@@ -32,13 +32,15 @@ pub(crate) fn list_download_steps(release: Option<&ReleaseAddress>) -> Vec<Recip
     vec![download, RecipeStep::new(check).with_line("verify", "Run this in that folder", command)]
 }
 
-/// The steps around a command of our tool.
-pub(crate) fn make_tool_recipe(command: &str) -> Recipe {
+/// The steps around a command of our tool, which `registers` or else leaves.
+pub(crate) fn make_tool_recipe(command: &str, registers: bool) -> Recipe {
     let prepare = "Put `server=1` into the desktop wallet's .conf file, and restart it. If it has a \
                    passphrase, type `walletpassphrase \"PASSPHRASE\" 300` into its console.";
-    let mut run = "The collateral stays in your wallet, where the tool keeps it locked. \
-                   `--dry-run` shows the fee first. For a cold wallet, add `--psbt FILE`."
-        .to_owned();
+    let effect = if registers { "keeps it locked" } else { "makes it free to spend" };
+    let mut run = format!(
+        "The collateral stays in your wallet, where the tool {effect}. `--dry-run` shows the fee \
+         first. For a cold wallet, add `--psbt FILE`."
+    );
     if command.contains(RPC_PORT) {
         run += &format!(" Replace {RPC_PORT} by the wallet's RPC port.");
     }
@@ -48,8 +50,10 @@ pub(crate) fn make_tool_recipe(command: &str) -> Recipe {
 
     Recipe {
         wallet: "tool".to_owned(),
-        title: "Desktop wallet with our tool (needs Python)".to_owned(),
+        title: "Our tool (needs Python)".to_owned(),
         needs_tool: true,
+        network_file_name: find_network_file(command).map(str::to_owned),
+        registers,
         steps: vec![
             RecipeStep::new(prepare),
             RecipeStep::new(run).with_line("command", RUN_LABEL, command),
@@ -74,6 +78,17 @@ pub(crate) fn make_program_recipe(command: &str) -> Recipe {
     };
     steps.push(RecipeStep::new(text).with_line("command", RUN_LABEL, command));
 
-    let title = "The coin's own command".to_owned();
-    Recipe { wallet: "tool".to_owned(), title, needs_tool, steps }
+    Recipe {
+        wallet: "tool".to_owned(),
+        title: "The coin's own command".to_owned(),
+        needs_tool,
+        network_file_name: Some(find_network_file(command).unwrap_or("coin.toml").to_owned()),
+        registers: false,
+        steps,
+    }
+}
+
+/// The name of the network file that a command reads, without its folder.
+fn find_network_file(command: &str) -> Option<&str> {
+    command.split([' ', '=', '/']).find(|word| word.ends_with(".toml"))
 }

@@ -182,8 +182,15 @@ impl New {
         if let Some(command) = &self.register_with {
             network.set_register_command(command).map_err(|error| invalid_network(&error))?;
         }
-        CoinProfile::read_options(network)
+
+        let profile = CoinProfile::read_options(network)
             .map_err(|error| CommandError::usage(format!("--register-with: {error}")))?;
+        // Boards would ignore a command, and so also options that lack their dashes.
+        if self.coin.is_some() && self.register_with.is_some() && profile == CoinProfile::default()
+        {
+            return Err(CommandError::usage("with --coin, --register-with takes only options")
+                .action("write them as in \"--ticker VTC --rpc-port 5888\", or leave it out"));
+        }
         Ok(())
     }
 
