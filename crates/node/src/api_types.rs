@@ -29,6 +29,7 @@ mod history;
 mod invitation;
 pub mod join_line;
 pub mod keepers;
+pub mod labelled_text;
 mod line;
 mod listing;
 pub mod maintainer;

@@ -6,7 +6,7 @@
 use std::str::FromStr;
 
 use hypernode_core::types::clock::Timestamp;
-use hypernode_core::types::pow::profile::UNNAMED_UNIT;
+use hypernode_core::types::network::coin_profile::UNNAMED_UNIT;
 use hypernode_units::csv;
 use hypernode_units::date::{format_day, format_to_second};
 

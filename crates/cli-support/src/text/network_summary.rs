@@ -3,8 +3,8 @@
 
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::network::Network;
+use hypernode_core::types::network::coin_profile::CoinProfile;
 use hypernode_core::types::pow::Coin;
-use hypernode_core::types::pow::profile::CoinProfile;
 use hypernode_node::api_types::join_line;
 use hypernode_node::api_types::wallet::describe_needed_wallet;
 use hypernode_units::number::format_count;

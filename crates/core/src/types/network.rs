@@ -17,6 +17,7 @@ use super::pow::AddressForms;
 use super::pow::coin::Coin;
 
 mod bounds;
+pub mod coin_profile;
 pub(crate) mod file;
 pub(crate) mod genesis_rules;
 mod listed;

@@ -17,7 +17,6 @@ use super::hex;
 
 mod bis1;
 pub(crate) mod coin;
-pub mod profile;
 mod tip;
 
 pub use bis1::AddressForms;

@@ -18,6 +18,7 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::network::Network;
 use serde::{Deserialize, Serialize};
 
+use super::labelled_text::LabelledText;
 use super::wallet::{Recipe, read_wallet_text};
 use crate::settings::change::{ChangeGoal, ChangeKind};
 pub(crate) use goal::{ChangeRefusal, ChangeRequest};
@@ -73,20 +74,6 @@ pub struct ChangeStep {
     /// The steps in each wallet, which say more than `fields` and `by_hand`. Empty on Bismuth.
     #[serde(default)]
     pub recipes: Vec<Recipe>,
-}
-
-/// A text with its label. Programs go by the `id`.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct LabelledText {
-    pub id: String,
-    pub label: String,
-    pub text: String,
-}
-
-impl LabelledText {
-    pub(super) fn new(id: &str, label: &str, text: impl Into<String>) -> LabelledText {
-        LabelledText { id: id.to_owned(), label: label.to_owned(), text: text.into() }
-    }
 }
 
 impl ChangeDocument {

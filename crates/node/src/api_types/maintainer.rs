@@ -36,6 +36,9 @@ mod needs;
 mod tests;
 mod voters;
 
+/// The timer runs every ten minutes. An older figure of it than this counts as unknown.
+const READING_AGE_MS_MAX: u64 = 2 * 3_600_000;
+
 /// Each member chooses the version in its heartbeats, so only the heaviest ones are listed.
 const VERSIONS_MAX: usize = 8;
 /// After a start, a node needs up to this long to hear from the other readers.

@@ -4,7 +4,7 @@
 //! | question | file |
 //! |---|---|
 //! | What does the network say of its coin, and what does a registration hold? | `wallet/coin_terms.rs` |
-//! | Which wallets are there? | `wallet/recipe.rs` |
+//! | Which wallets are there? | `wallet/table.rs` |
 //! | What are the steps in each? | `wallet/desktop.rs`, `electrum.rs`, `trezor.rs` and `tool.rs` |
 
 use hypernode_core::coin::registry::payees::LargePayee;
@@ -18,14 +18,18 @@ use hypernode_core::types::pow::{Coin, PowAddress};
 use serde::{Deserialize, Serialize};
 
 pub use coin_terms::{CoinTerms, shorten_node, tool_options};
-pub use recipe::{Blank, Recipe, RecipeStep, describe_needed_wallet};
-pub(super) use recipe::{OldCollateral, Task, list_recipes};
+pub use recipe::{Blank, Recipe, RecipeStep};
+pub use table::describe_needed_wallet;
+pub(super) use table::list_recipes;
+pub(super) use task::{OldCollateral, Task};
 pub(super) use tool::{TOOL, make_program_recipe, make_tool_recipe};
 
 mod coin_terms;
 mod desktop;
 mod electrum;
 mod recipe;
+mod table;
+mod task;
 mod tool;
 mod trezor;
 

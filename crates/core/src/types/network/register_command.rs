@@ -6,13 +6,13 @@
 //!
 //! A relative of Bitcoin needs no such command if the file names its [`Coin`]. The coin is not part
 //! of the id either, and only a file with `[rules]` can name it. The command's place may then hold
-//! options that describe the coin's wallet (`pow/profile.rs`).
+//! options that describe the coin's wallet (`coin_profile.rs`).
 
+use super::coin_profile::{CoinProfile, is_options};
 use super::trusted::labelled_comments;
 use super::{Network, NetworkError};
 use crate::types::pow::PowAddress;
 use crate::types::pow::coin::Coin;
-use crate::types::pow::profile::{CoinProfile, is_options};
 
 const LABEL: &str = "Register with";
 /// The longest command. People must be able to read it before they run it.

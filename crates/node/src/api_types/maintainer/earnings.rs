@@ -7,7 +7,7 @@ use hypernode_core::types::clock::{Round, Timestamp};
 use hypernode_core::types::pow::units_of_decimal;
 use serde::Deserialize;
 
-use super::money::READING_AGE_MS_MAX;
+use super::READING_AGE_MS_MAX;
 
 /// The key `earnings` of the timer's status file.
 #[derive(Deserialize)]

@@ -11,10 +11,8 @@ use hypernode_units::date::format_in_words;
 use hypernode_units::number::format_count;
 use serde::{Deserialize, Serialize};
 
+use super::READING_AGE_MS_MAX;
 use super::earnings::TimerEarnings;
-
-/// The timer runs every ten minutes. An older figure of it than this counts as unknown.
-pub(super) const READING_AGE_MS_MAX: u64 = 2 * 3_600_000;
 
 /// What the holders have earned since the last reported payout, by the announced plan.
 #[derive(Debug, Default, Serialize, Deserialize)]

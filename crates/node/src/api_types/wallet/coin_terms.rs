@@ -5,11 +5,11 @@ use std::net::SocketAddrV4;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::hex;
 use hypernode_core::types::network::Network;
+use hypernode_core::types::network::coin_profile::{CoinProfile, Console};
 use hypernode_core::types::pow::Coin;
-use hypernode_core::types::pow::profile::{CoinProfile, Console};
 use sha2::{Digest, Sha256};
 
-use super::recipe::{NewCollateral, OldCollateral};
+use super::task::{NewCollateral, OldCollateral};
 use crate::api_types::join_line;
 
 /// These stand in a command for what the network does not say.
@@ -65,6 +65,15 @@ impl CoinTerms {
             "litecoin" => "0.01 LTC for fees",
             "dogecoin" => "1 DOGE for fees",
             _ => "ten times the fee of a payment",
+        }
+    }
+
+    /// What a change needs besides the old collateral, as the object of "send".
+    pub(super) fn describe_addition(&self, old: &OldCollateral, new: &NewCollateral) -> String {
+        let fees = self.describe_fees();
+        match new.amount.saturating_sub(old.amount) {
+            0 => fees.to_owned(),
+            missing => format!("{} and {fees}", self.show(missing)),
         }
     }
 

@@ -6,10 +6,11 @@
 //! A wallet that stores its locks keeps the collateral among the daily coins. In any other, the
 //! first payment after a restart could spend it, so there it gets a wallet of its own.
 
-use hypernode_core::types::pow::profile::Console;
+use hypernode_core::types::network::coin_profile::Console;
 
 use super::coin_terms::CoinTerms;
-use super::recipe::{ADDRESS, NewCollateral, OldCollateral, RecipeStep, Task, describe_addition};
+use super::recipe::{ADDRESS, RecipeStep};
+use super::task::{NewCollateral, OldCollateral, Task};
 
 const OLD_TXID: &str = "OLD-TXID";
 const OLD_VOUT: &str = "OLD-VOUT";
@@ -69,7 +70,7 @@ impl Desktop<'_> {
     }
 
     fn change_with_lock(&self, old: &OldCollateral, new: &NewCollateral) -> Vec<RecipeStep> {
-        let addition = describe_addition(self.terms, old, new);
+        let addition = self.terms.describe_addition(old, new);
         let lead = format!("Your wallet must hold {addition} besides the collateral.");
 
         let mut steps = vec![self.ask_for_address(&lead)];
@@ -112,7 +113,7 @@ impl Desktop<'_> {
     }
 
     fn change_in_own_wallet(&self, old: &OldCollateral, new: &NewCollateral) -> Vec<RecipeStep> {
-        let addition = describe_addition(self.terms, old, new);
+        let addition = self.terms.describe_addition(old, new);
         let mut pay = format!(
             "{} From there, send {addition} to that address. Wait for one confirmation.",
             self.return_to_daily_wallet()

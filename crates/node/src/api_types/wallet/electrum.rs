@@ -2,7 +2,8 @@
 //! the coins that reach it later.
 
 use super::coin_terms::CoinTerms;
-use super::recipe::{ADDRESS, NewCollateral, RecipeStep, Task, describe_addition};
+use super::recipe::{ADDRESS, RecipeStep};
+use super::task::{NewCollateral, Task};
 
 /// What differs between the releases. Each refuses the other's form of a script.
 struct Dialect {
@@ -36,7 +37,7 @@ impl Dialect {
                 RecipeStep::new(format!(
                     "Send {} to the frozen address that holds the old collateral. The tab \
                      Addresses shows it.",
-                    describe_addition(terms, old, new)
+                    terms.describe_addition(old, new)
                 )),
                 set_unit(terms),
                 freeze_address(),

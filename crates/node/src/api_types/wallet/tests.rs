@@ -3,7 +3,7 @@
 use hypernode_core::types::address::Address;
 use hypernode_core::types::key::SecretKey;
 
-use super::recipe::{ADDRESS, Task};
+use super::recipe::ADDRESS;
 use super::*;
 
 const REWARD: &str = "bc1q4w46h2at4w46h2at4w46h2at4w46h2at25y74s";

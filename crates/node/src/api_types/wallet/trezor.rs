@@ -1,7 +1,8 @@
 //! The steps for Trezor Suite. It cannot freeze a coin, so the collateral gets an account of its own.
 
 use super::coin_terms::CoinTerms;
-use super::recipe::{NewCollateral, RecipeStep, Task, describe_addition};
+use super::recipe::RecipeStep;
+use super::task::{NewCollateral, Task};
 
 const RECEIVE: &str =
     "In that account, choose Receive. Confirm a new address on the Trezor, and copy it.";
@@ -22,7 +23,7 @@ pub(super) fn list(terms: &CoinTerms, task: &Task) -> Vec<RecipeStep> {
         Task::Change(old, new) => vec![
             RecipeStep::new(format!(
                 "Send {} to the account that holds the collateral. Wait for one confirmation.",
-                describe_addition(terms, old, new)
+                terms.describe_addition(old, new)
             )),
             RecipeStep::new(RECEIVE),
             enter_amount(terms, "In the same account", new),

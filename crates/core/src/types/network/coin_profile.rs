@@ -4,8 +4,8 @@
 //! in `register_with`, such as `--ticker VTC --rpc-port 5888`. That key is used because release
 //! 0.8.0 refuses a file or a join line with a new one.
 
-use super::Coin;
-use crate::types::network::Network;
+use super::Network;
+use crate::types::pow::Coin;
 
 /// What amounts are counted in if the coin has no known ticker.
 pub const UNNAMED_UNIT: &str = "coins";
@@ -116,7 +116,7 @@ impl<'a> CoinProfile<'a> {
 }
 
 /// Whether the value of `register_with` is a list of options, and no command.
-pub(crate) fn is_options(text: &str) -> bool {
+pub(super) fn is_options(text: &str) -> bool {
     text.starts_with("--")
 }
 
