@@ -5,6 +5,7 @@
  * @typedef {{public_key: Hex32, stage: "unknown" | "not_asked" | "expired" | "waiting" | "declined" | "accepted" | "admitted",
  *   name: string | null, yes: Array<string>, no: Array<string>, waits_for: Array<string>, needed: number, revoked: boolean,
  *   expected_at: number | null, told_by: string | null}} Admission
+ * @typedef {{name: string, label: string, pattern: string}} Blank
  * @typedef {{kind: "new_board" | "stolen" | "top_up" | "reward" | "leave", is_begun: boolean, is_done: boolean, headline: string,
  *   summary: string, weight: number, reward: string | null, old_node: string | null, costs: Array<{id: string, label: string,
  *   text: string}>, steps: Array<ChangeStep>, old_board_notice: string | null}} Change
@@ -71,10 +72,11 @@
  *   is_overdue: boolean, message: string} | null, income: Income | null}, wallet: {coin: string | null, unit: string,
  *   choices: Array<{weight: number, amount: string, payload: string, command: string, recipes: Array<Recipe>}>,
  *   leave_command: string | null, network_file: string | null, release: {url: string, keys: Array<string>} | null,
- *   tool_steps: Array<{text: string, links: Array<string>, line: {id: string, label: string, text: string} | null,
- *   blanks: Array<{name: string, label: string}>}>, recipes: Array<Recipe>, needs: string | null, causes: Array<string>} | null,
- *   large_payees: Array<string>, link: string | null, change: Change | null, old_boards: Array<{address: string, data: string,
- *   weight: number, reward: string | null, is_registered: boolean, is_running: boolean}>}} Masternode
+ *   tool_steps: Array<{text: string, links: Array<string>, line: {id: string, label: string, text: string} | null, blanks: Array<Blank>}>,
+ *   recipes: Array<Recipe>, needs: string | null, keeping: {text: string, links: Array<string>, line: {id: string, label: string,
+ *   text: string} | null, blanks: Array<Blank>} | null, causes: Array<string>} | null, large_payees: Array<string>, link: string | null,
+ *   change: Change | null, old_boards: Array<{address: string, data: string, weight: number, reward: string | null,
+ *   is_registered: boolean, is_running: boolean}>}} Masternode
  * @typedef {{name: string, state: "new" | "up" | "away" | "void", unknown: boolean, silent: boolean, since: number | null, votes: boolean,
  *   own: boolean, connected: boolean, round_trip_ms: number | null}} Member
  * @typedef {{members: Array<Listed>, public: boolean, total: number, matching: number, follow_missing: Array<string>,
@@ -138,8 +140,9 @@
  * @typedef {{code: string, health: "healthy" | "starting" | "syncing" | "degraded" | "halted" | "storage_failed", text: string,
  *   title: string, advice: string | null, link: [string, string] | null,
  *   kind: "warning" | "task" | "tip" | "progress" | "cause" | "joining" | "rejected" | "silent"}} Reason
- * @typedef {{wallet: string, title: string, needs_tool: boolean, steps: Array<{text: string, links: Array<string>, line: {id: string,
- *   label: string, text: string} | null, blanks: Array<{name: string, label: string}>}>}} Recipe
+ * @typedef {{wallet: string, title: string, needs_tool: boolean, network_file_name: string | null, registers: boolean,
+ *   steps: Array<{text: string, links: Array<string>, line: {id: string, label: string, text: string} | null,
+ *   blanks: Array<Blank>}>}} Recipe
  * @typedef {{round: number, starts_at: number, forged_until: number, ends_at: number, voting_starts_at: number, sealed: boolean,
  *   final: boolean, slots: Array<Slot>}} Round
  * @typedef {{at: number, seconds: number, healthy_seconds: number, cpu_ms: number, memory_bytes: number, database_bytes: number,
