@@ -96,7 +96,7 @@ fn journal_is_not_replayed_on_another_database() {
     let (ours, other) = (in_memory(), in_memory());
     // Both have made the same number of commits, so only their salts tell them apart.
     drop(journaling(other.path()));
-    journaling(ours.path()).append(&put(1, 10)).unwrap();
+    journaling(ours.path()).append(put(1, 10)).unwrap();
     fs::copy(file(ours.path(), JOURNAL_FILE), file(other.path(), JOURNAL_FILE)).unwrap();
     assert_eq!((stored(ours.path()), stored(other.path())), (vec![0, 1], vec![0]));
 }
