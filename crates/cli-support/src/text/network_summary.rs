@@ -102,13 +102,20 @@ impl NetworkSummary {
 }
 
 fn describe_needs(network: &Network) -> String {
-    let amount = match CoinProfile::of(network).ticker {
-        Some(ticker) => format!("{} {ticker}", network.collateral()),
-        None => format_count(network.collateral(), "coin"),
-    };
-    let collateral = format!("A node needs a collateral of {amount}.");
+    let ticker = CoinProfile::of(network).ticker;
+    let unit = ticker.unwrap_or(if network.collateral() == 1 { "coin" } else { "coins" });
+    let amount = group_digits(network.collateral());
+    let collateral = format!("A node needs a collateral of {amount} {unit}.");
     match Coin::of(network) {
         Some(coin) => format!("{collateral} {}", describe_needed_wallet(coin)),
         None => collateral,
     }
+}
+
+/// Writes a number as the page does, such as 10,000.
+fn group_digits(number: u64) -> String {
+    if number < 1_000 {
+        return number.to_string();
+    }
+    format!("{},{:03}", group_digits(number / 1_000), number % 1_000)
 }
