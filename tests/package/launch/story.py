@@ -14,7 +14,7 @@ from lib.waiting import wait
 from machines import Computer, Server
 
 LAUNCH_COMMANDS_MAX, REPLACEMENT_COMMANDS_MAX = 20, 5
-ROUNDS, AMOUNT = 6, 700
+ROUNDS, AMOUNT = 6, 7
 BLOCK_SHARE, REWARD_LAG = Decimal("0.95"), 250
 PUBLIC_KEY = r"\b[0-9a-f]{64}\b"
 SERVE = "sudo hypernode network serve --coin-user litecoin LINE"
@@ -131,7 +131,8 @@ class Story:
         self.type(computer, page.take("sendtoaddress"), ("ADDRESS", address))
 
         wait("the founders to earn", 240, lambda: self.count_earners(one) == len(servers), pause=2)
-        self.type(one, page.take("timer"), ("--amount", f"--rounds {ROUNDS} --amount"), answer="y")
+        plan = ("--amount 700", f"--rounds {ROUNDS} --amount {AMOUNT}")
+        self.type(one, page.take("timer"), plan, answer="y")
         one.sh("systemctl is-active hypernode-pay@litecoin.timer")
         assert not page.remaining and self.count <= LAUNCH_COMMANDS_MAX, (page.remaining, self.count)
         assert f"takes {self.count} commands" in page.text
