@@ -84,7 +84,15 @@ async function tapTwice(tab, selector) {
 const STEPS = {
   async "a reward address can be corrected after the change has begun"(tab, node) {
     const begun = holder();
-    const step = { id: "register", title: "Register", text: "", fields: [], is_done: false, expected_at: null };
+    const step = {
+      id: "register",
+      title: "Register",
+      text: "",
+      fields: [],
+      recipes: [],
+      is_done: false,
+      expected_at: null,
+    };
     const change = { kind: "reward", headline: "The plan", is_begun: true, costs: [], steps: [step] };
     Object.assign(begun["v1/masternode"], { change });
     begun["v1/masternode"].given.reward = C;

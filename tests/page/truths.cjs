@@ -20,7 +20,7 @@ const holder = () => earning(village());
 function changing(id, reward = TYPO) {
   const node = holder();
   const fields = [{ id: "data", label: "Data", text: `reward=${reward}` }];
-  const steps = [{ id, title: "The step", text: "", fields, is_done: false, expected_at: null }];
+  const steps = [{ id, title: "The step", text: "", fields, recipes: [], is_done: false, expected_at: null }];
   node["v1/masternode"].change = { kind: "reward", headline: "The plan", is_begun: true, reward, costs: [], steps };
   node["v1/masternode"].given.reward = reward;
   return node;
