@@ -9,7 +9,7 @@ from unittest.mock import patch
 
 from hypernode_wallet.base.common import Failure
 from hypernode_wallet.payouts.history import History, Progress, Transfer
-from hypernode_wallet.payouts.notes import Answer, Beginning, Notes, Question, Receipt
+from hypernode_wallet.payouts.notes import OWN_PAYOUT, Answer, Beginning, Notes, Question, Receipt
 from hypernode_wallet.payouts.owed import Bill, Doubt, assess, is_paid_again, paid_in_all
 from hypernode_wallet.payouts.payout import Period
 from hypernode_wallet.payouts.questions import Reply, add_question, answer, apply_answer, describe_question
@@ -170,10 +170,11 @@ class Answers(unittest.TestCase):
     def test_paid_closes_rounds_and_explains_the_last_doubt_if_it_has_its_end(self):
         self.assertIn("rounds 5 to 48. If that is wrong, undo it", apply_answer(self.notes, Reply(paid=(5, 48))))
         apply_answer(self.notes, Reply(paid=(50, 60)))
-        self.assertEqual((self.list_open(), self.notes.answers), ([(0, 4), (49, 49)], []))
+        asked = [Answer(first, [OWN_PAYOUT], first + 9) for first in (0, 20, 40)]
+        self.assertEqual((self.list_open(), self.notes.answers), ([(0, 4), (49, 49)], asked))
 
         apply_answer(self.notes, Reply(paid=(49, 49)))
-        self.assertEqual(self.notes.answers, [Answer(50, ["doubt 40"])])
+        self.assertEqual(self.notes.answers, [*asked, Answer(49, [OWN_PAYOUT], 49), Answer(50, ["doubt 40"])])
         self.assertRaisesRegex(Failure, "round 61 was not over", apply_answer, self.notes, Reply(paid=(0, 61)))
 
     def test_only_what_was_called_paid_can_be_taken_back(self):

@@ -79,6 +79,8 @@ period payout_out_of_order period fees_rise new_wallet kill_after_sending payout
 period fees_soar payout_overlapping eviction_for_good timer payout_overlapping
 period period fees_rise two_rounds share_of_blocks period all_paid period payout_out_of_order coins_added \
 payout_out_of_order
+period payout_out_of_order timer advice_followed deep_reorganisation_with_conflict
+period payout_out_of_order timer advice_followed timer deep_reorganisation_with_conflict
 """
 
 # Most troubles matter only between the runs of the timer, and once there is something to pay.

@@ -83,6 +83,38 @@ class OnBitcoin(unittest.TestCase):
         self.world.pay_with_tool(SECOND, self.world.work_out_rate(SECOND))
         self.assertEqual(self.world.list_unmined()[-1].period, SECOND)
 
+    def check_nothing_is_sent_until_an_answer(self, first):
+        signed, mined = dict(self.world.payments), self.world.list_mined()
+        for _ in range(2):
+            self.assertRegex(str(self.world.run_timer()), f"were called paid, but .* --not-paid-from {first}")
+        self.world.pass_minutes(1)
+        self.assertEqual((self.world.payments, self.world.list_mined()), (signed, mined))
+
+    def call_unfinished_payout_paid(self):
+        self.world.pass_rounds(4)
+        self.world.run_timer()
+        self.world.pass_minutes(1)
+        self.world.run_timer()
+        self.world.answer(paid=(8, 11))
+
+    def test_undone_payout_is_asked_about_although_its_rounds_were_called_paid(self):
+        self.world.answer(paid=(0, 7))
+        events.deep_reorganisation(self.world)
+        self.check_nothing_is_sent_until_an_answer(4)
+        self.world.answer(not_paid_from=4)
+        self.assertEqual(self.world.run_timer()["state"], "sent")
+
+    def test_payout_that_is_called_paid_and_lost_before_it_is_closed_is_asked_about_once(self):
+        self.call_unfinished_payout_paid()
+        events.deep_reorganisation_with_conflict(self.world)
+        self.check_nothing_is_sent_until_an_answer(8)
+        self.world.answer(paid=(8, 11))
+        self.assertEqual((self.world.run_timer(), self.node.withdrawn), ({"next_round": 12}, []))
+
+    def test_payout_that_is_called_paid_and_stays_raises_no_question(self):
+        self.call_unfinished_payout_paid()
+        self.assertEqual(self.world.run_timer(), {"next_round": 12})
+
     def test_chain_that_is_only_shorter_reopens_nothing(self):
         notes = self.world.read_notes()
         notes.receipts[-1] = replace(notes.receipts[-1], height=10**6)

@@ -11,6 +11,8 @@ from .payout import Period
 
 # So many of the newest payouts are watched for reorganisations.
 RECEIPTS_MAX = 50
+# As evidence in an answer: the person has called rounds paid while the timer asked about them, so not on its account.
+OWN_PAYOUT = "our own payout"
 
 
 @dataclass(frozen=True)
@@ -122,7 +124,9 @@ class Notes:
         self.receipts = [*(self.receipts or []), receipt][-RECEIPTS_MAX:]
 
     def reopen(self, receipt: Receipt) -> None:
+        """Whoever has called these rounds paid may have meant this payout, and so is asked again."""
         period = receipt.period
+        self.take_back(period)
         self.settled = [rest for it in self.settled for rest in it.without(period)]
         self.receipts = [it for it in self.receipts or [] if it != receipt]
         self.unannounced = [it for it in self.unannounced if it.period != period]

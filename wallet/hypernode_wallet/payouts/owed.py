@@ -259,10 +259,15 @@ def doubt_undone_payout(account: Account, notes: Notes) -> Doubt | None:
     """What can still be mined is sent again without a question. The rest may have been made up for in another way."""
     undone = [it for it in notes.undone if it.period.overlaps(account.period)]
     signed_for = {payee for it in account.attempts for payee in it.amounts}
+    evidence = [f"the payout of {it.period} in block {it.block_hash}" for it in undone]
+
+    # The person may have known of another payment, so not even what is signed is sent again.
+    if undone and any(it.overlaps(account.period) for it in notes.taken_back):
+        return Doubt("they were called paid, but the coin's chain now lacks all or part of their payout", evidence)
+
     if not undone or account.owed.keys() <= signed_for:
         return None
-    reason = "they had a payout, until a reorganisation of the coin's chain undid it for good"
-    return Doubt(reason, [f"the payout of {it.period} in block {it.block_hash}" for it in undone])
+    return Doubt("they had a payout, until a reorganisation of the coin's chain undid it for good", evidence)
 
 
 def is_old(period: Period, notes: Notes) -> bool:

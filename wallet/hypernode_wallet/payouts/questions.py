@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from ..base.common import Failure, Json, log
-from .notes import Answer, Notes, Question
+from .notes import OWN_PAYOUT, Answer, Notes, Question
 from .payout import Period
 from .store import open_store, timer_store_path
 
@@ -55,6 +55,8 @@ def note_paid(notes: Notes, paid: Period) -> None:
 
     questions = notes.questions
     notes.questions = [replace(it, period=rest) for it in questions for rest in it.period.without(paid)]
+    asked = [it.period for it in questions if it.period.overlaps(paid)]
+    notes.answers += [Answer(period.first, [OWN_PAYOUT], period.last) for period in asked]
 
     # What has raised the last doubt is explained now, and must not raise it again for the next period.
     if questions and paid.first <= questions[-1].period.last <= paid.last:

@@ -13,7 +13,7 @@ from functools import cached_property
 from ..base.common import Failure, Json, log
 from ..payouts.entry import Entry, State, describe_account
 from ..payouts.history import History, Progress, total_of
-from ..payouts.notes import Beginning, Question, Receipt, Report
+from ..payouts.notes import OWN_PAYOUT, Beginning, Question, Receipt, Report
 from ..payouts.owed import Account, assess, find_exceptions, is_old, is_paid_again, paid_in_all
 from ..payouts.own_node import NoFigures
 from ..payouts.payer import Balance, LacksCoins, MustWait, Payer, send_owed
@@ -87,6 +87,7 @@ class Timer:
         self.announcer.require_no_other_payer()
         adopt_closed_payouts(self.payer, self.notes, self.files)
         note_reward_scripts(self.plan, self.payer, self.notes)
+        self.reopen_lost_payouts()
 
         try:
             result = self.advance()
@@ -174,6 +175,30 @@ class Timer:
 
         self.notes.beginning = Beginning(newest, history.height)
         self.payer.store.write_notes(self.notes)
+
+    def reopen_lost_payouts(self) -> None:
+        """A person may have called rounds paid because of a payout of ours, which was lost before it got a receipt."""
+        for period in self.files.list_unannounced():
+            with suppress(NoFigures):
+                if self.may_be_paid_only_by_us(period) and self.lacks_payments(period):
+                    # Each loss has a name of its own, so that no earlier answer covers it. It was never reported.
+                    name = f"unknown {len(self.notes.taken_back)}"
+                    self.notes.reopen(Receipt(period, None, height=0, block_hash=name, mined_at=0, is_withdrawn=True))
+
+    def may_be_paid_only_by_us(self, period: Period) -> bool:
+        """Whether a person has called these rounds paid without being asked, and we have signed a payout for them."""
+        notes = self.notes
+        if period.first < self.plan.first_round or not period.without_all(notes.settled):
+            return False
+        if not any(word.overlaps(period) for word in notes.paid_by_hand) or notes.is_answered(OWN_PAYOUT, period):
+            return False
+        return any(mark.period == period for _, mark in self.payer.store.each_mark())
+
+    def lacks_payments(self, period: Period) -> bool:
+        # The final payments are cheap to read, and mostly enough.
+        if not self.reckoner.by_plan(period, self.payer.read_final(period)).account.owed:
+            return False
+        return bool(self.reckoner.by_plan(period, self.payer.read_history(period)).account.owed)
 
     def close_payouts_in_skipped_rounds(self) -> None:
         """A person may have the timer skip rounds whose payout still waits for blocks. It is reported all the same."""

@@ -79,10 +79,10 @@ def find_end(order: Order) -> int:
 
 def take_word(payer: Payer, bill: Bill, history: History, notes: Notes) -> None:
     """Notes --not-paid-before. It answers the timer's doubts too, which are wider."""
+    notes.take_back(bill.period)
     doubts = assess(replace(bill, is_by_hand=False), history, notes).doubts
     if evidence := [it for doubt in doubts for it in doubt.evidence]:
         notes.answers.append(Answer(bill.period.first, evidence))
-    notes.take_back(bill.period)
     payer.store.write_notes(notes)
     payer.trust_new_store()
 
