@@ -694,12 +694,8 @@ impl OpenStore {
         changes: &Changes,
         salt: Option<&[u8]>,
     ) -> heed::Result<()> {
-        // A large write, as while the node catches up, would overwrite the zeros at once.
-        let is_small = (changes.memory_bytes() as u64) < PREALLOCATED_MIN_BYTES;
-        if is_small {
-            // If the disk is full, the write itself reports that.
-            let _ = self.preallocate();
-        }
+        // If the disk is full, the write itself reports that.
+        let _ = self.preallocate();
         drop(self.kept_txn.take());
         let mut txn = self.env.write_txn()?;
 
