@@ -249,12 +249,7 @@ impl HolderInputs<'_> {
                 let which = if node == self.address { "this" } else { "another" };
                 message += &format!(" It was for {which} node, {node}.");
             }
-            let action = if self.coin().is_some() {
-                "This node stays registered as it is. That transaction has cost only its fee: its \
-                 coins are at the address that you gave."
-            } else {
-                "This node stays registered as it is."
-            };
+            let action = "This node stays registered as it is.";
             warnings.push(Warning::new("row_refused", message, action));
         }
 
