@@ -62,7 +62,7 @@ impl NewestSeals {
                 return Err("the state of a seal");
             }
 
-            // States share an unchanged registry, as they did before they were stored.
+            // States with the same registry share one copy of it.
             if state.registry == self.anchor.state.registry {
                 state.registry = self.anchor.state.registry.clone();
             }

@@ -130,7 +130,8 @@ mod tests {
 
     #[test]
     fn message_is_sealed_only_with_the_block_that_has_it_last_and_old_ones_are_forgotten() {
-        let (mut trace, id) = (MessageTrace::new(Source::Members), TxId(Hash::default()));
+        let mut trace = MessageTrace::new(Source::Members);
+        let id = TxId(Hash::default());
         let moved = |height, is_undone| {
             let point = Point { height: Height(height), hash: BlockHash(Hash::default()) };
             Note::MessagesMoved { point, ids: vec![id], is_undone }

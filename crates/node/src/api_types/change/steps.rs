@@ -264,7 +264,7 @@ impl Planner<'_> {
             return vec![ChangeStep {
                 is_done,
                 text: format!("The old registration has ended. {SEND_ONCE}"),
-                by_hand: Some("Send the registration as `recipes` say.".to_owned()),
+                by_hand: Some("Send the registration yourself.".to_owned()),
                 recipes: self.list_recipes_to_register(terms, None, &command),
                 fields: command_field(command),
                 ..step
@@ -279,7 +279,7 @@ impl Planner<'_> {
             text: format!(
                 "One transaction spends the old collateral, and makes the new one. {SEND_ONCE}"
             ),
-            by_hand: Some("Send that transaction as `recipes` say.".to_owned()),
+            by_hand: Some(format!("{} Register in the same transaction.", self.advise_spending())),
             recipes: self.list_recipes_to_register(terms, Some(old_collateral), &command),
             fields: command_field(command),
             ..new_replace_step()
