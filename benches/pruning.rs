@@ -113,7 +113,7 @@ fn masternodes() {
     // That round is written again and again, under later keys.
     let dir = tempfile::tempdir_in("/dev/shm").unwrap();
     let mut store = Store::open(dir.path(), Hash::default(), 1 << 30).unwrap();
-    store.persist(after).unwrap();
+    store.persist(after.clone()).unwrap();
     for turn in 1..=24 * KEPT_DAYS {
         let later = |key: &[u8]| {
             let (number, rest) = key.split_first_chunk().unwrap();

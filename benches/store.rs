@@ -100,14 +100,14 @@ fn main() -> Result<(), Box<dyn Error>> {
             let mut batch = Batch(BTreeMap::new());
             let end = from.min(height + FILL);
             (height..end).for_each(|height| add_block(&mut batch, height));
-            store.persist(&batch)?;
+            store.persist(batch)?;
             height = end;
         }
         let (bytes, started) = (written(dir.path())?, Instant::now());
         for _ in 0..MEASURED {
             let mut batch = Batch(BTreeMap::new());
             add_block(&mut batch, height);
-            store.persist(&batch)?;
+            store.persist(batch)?;
             height += 1;
         }
         let bytes = (written(dir.path())? - bytes) / MEASURED;

@@ -178,7 +178,7 @@ impl Chain {
     pub fn adopt(&mut self, coin: &Coin, next: Rc<Anchor>, certificate: Quorum) {
         let (old, new) = (&self.sealed.state, &next.state);
         let registry = (old.registry != new.registry).then(|| new.registry.to_vec());
-        let voters = (old.voters != new.voters).then(|| new.voters.clone());
+        let voters = (old.voters != new.voters).then(|| new.voters.to_vec());
         self.seals.push(Seal { certificate, registry, voters });
         self.add_anchor(coin, next.clone());
         self.electorate = Electorate::new(&next.state.voters);

@@ -19,6 +19,7 @@ pub mod hex;
 pub mod host_port;
 pub mod invitation;
 pub mod key;
+pub(crate) mod layered_set;
 pub mod member_test;
 pub mod memo;
 pub mod merkle;

@@ -38,7 +38,7 @@ const FLIPS: u64 = 300;
 fn build(dir: &Path, sample: &Sample) {
     let mut history = History::new(sample);
     let mut store = Store::open(dir, sample.network.id(), MAP).unwrap();
-    let (mut written, mut persist) = (0, |batch: Batch| store.persist(&batch).unwrap());
+    let (mut written, mut persist) = (0, |batch: Batch| store.persist(batch).unwrap());
     for round in 0..6 {
         for slot in 0..5 {
             let key = history.juror(round, slot);
@@ -80,7 +80,7 @@ fn build(dir: &Path, sample: &Sample) {
 fn seal(overlay: &mut Overlay<'_>, anchor: &Anchor) {
     let checkpoint = anchor.checkpoint;
     let certificate = Quorum { checkpoint, view: 0, voters: Vec::new(), signatures: Vec::new() };
-    let voters = Some(anchor.state.voters.clone());
+    let voters = Some(anchor.state.voters.to_vec());
     let registry = Some(anchor.state.registry.to_vec());
     let index = checkpoint.index;
     let seal = Seal { certificate: certificate.clone(), registry, voters };

@@ -120,8 +120,8 @@ fn work_as_child(dir: &Path) {
     for work in works {
         match work {
             Work::Sign(record) => guard.record(record).unwrap(),
-            Work::Persist(batch) => store.persist(&batch).unwrap(),
-            Work::Append(batch) => store.append(&batch).unwrap(),
+            Work::Persist(batch) => store.persist(batch).unwrap(),
+            Work::Append(batch) => store.append(batch).unwrap(),
             Work::Flush => store.flush().unwrap(),
             Work::Intake => store.take_in_journal().unwrap(),
             Work::Restart { in_order } => {
@@ -243,7 +243,7 @@ fn look(dir: &Path, done: Option<usize>, expected: &[Expected], what: &str) {
     let mut whole = found;
     for byte in [8, 9] {
         let more = Batch(BTreeMap::from([((Table::Pool, vec![byte; 8]), Some(vec![1; 9_000]))]));
-        store.append(&more).unwrap();
+        store.append(more.clone()).unwrap();
         disk::apply(&more, &mut whole);
     }
     drop(store);

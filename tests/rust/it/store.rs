@@ -68,7 +68,7 @@ fn map_grows_within_one_batch_and_over_many() {
         store.persist(batch(number, BYTES)).unwrap();
     }
     let large = Batch((10..40).flat_map(|number| batch(number, BYTES).0).collect());
-    store.persist(&large).unwrap();
+    store.persist(large.clone()).unwrap();
     assert_holds(&store, 0..40, BYTES);
     drop(store);
     let mut store = open(dir.path()).unwrap();
@@ -202,7 +202,7 @@ fn truncated_database_is_an_error_or_harmless() {
     let first = |value| Batch(BTreeMap::from([((Table::Pool, vec![1]), value)]));
     store.persist(first(Some(vec![1; 100_000]))).unwrap();
     let all = Batch((0..RECORDS).flat_map(|number| batch(number, 800).0).collect());
-    store.persist(&all).unwrap();
+    store.persist(all.clone()).unwrap();
     // The newest root comes to lie in pages freed before, with the records behind it.
     for size in [None, Some(1), Some(2), Some(3)] {
         store.persist(first(size.map(|size| vec![1; size]))).unwrap();
@@ -379,7 +379,8 @@ proptest! {
         let mut store = open(dir.path()).unwrap();
         let mut model = Model::default();
         for (batch, is_appended) in &batches {
-            if *is_appended { store.append(batch) } else { store.persist(batch) }.unwrap();
+            let copy = batch.clone();
+            if *is_appended { store.append(copy) } else { store.persist(copy) }.unwrap();
             model.persist(batch);
             let reader = store.reader();
             assert_alike(&reader, &model, &asked);

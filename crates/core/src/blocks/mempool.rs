@@ -11,6 +11,9 @@
 //! thousands of pieces of evidence at once, and whoever is not heard in blocks loses its tickets.
 //! So a heartbeat finds room as long as heartbeats alone do not fill the mempool, and a block takes
 //! heartbeats first.
+//!
+//! Among thousands, the heartbeats of two rounds would take megabytes. So there each new one takes
+//! the place of a message of the round before, if the chain has that.
 
 mod pooled_txs;
 #[cfg(test)]
@@ -26,6 +29,7 @@ use crate::rules::refusal::Refusal;
 use crate::rules::state::ChainState;
 use crate::rules::validity::{BlockContext, CLOCK_SKEW_MS_MAX, IdentifiedTx, Rules};
 use crate::types::block::BlockBody;
+use crate::types::checkpoint::REGISTRY_MAX;
 use crate::types::clock::{Round, Timestamp};
 use crate::types::codec;
 use crate::types::hash::TxId;
@@ -33,6 +37,10 @@ use crate::types::message::reserve::RefusedAuthors;
 use crate::types::tx::{Body, Tx, TxKey};
 use pooled_txs::{PooledTx, PooledTxs};
 use waiting_records::WaitingRecords;
+
+/// From so many messages on, a new heartbeat replaces an old message of the chain. They are enough
+/// for one round of the largest registry, with its test reports.
+const REPLACING_MESSAGES_MIN: usize = REGISTRY_MAX + 256;
 
 /// Messages that wait for a block, by the round they are for.
 #[derive(Debug, Default)]
@@ -414,6 +422,10 @@ impl Mempool {
     }
 
     fn insert(&mut self, id: TxId, tx: Tx, bytes: usize, in_chain: bool) {
+        if self.txs.len() >= REPLACING_MESSAGES_MIN && priority_of(&tx) == Priority::Heartbeats {
+            self.drop_one_in_chain_before(tx.round);
+        }
+
         self.bytes += bytes;
         if !in_chain {
             match (priority_of(&tx), tx.key()) {
@@ -427,6 +439,14 @@ impl Mempool {
             }
         }
         self.txs.insert(PooledTx { id, tx, bytes, in_chain });
+    }
+
+    fn drop_one_in_chain_before(&mut self, round: Round) {
+        let Some(oldest) = self.txs.in_chain().next() else { return };
+        let id = oldest.id;
+        if oldest.tx.round < round {
+            self.remove(&id);
+        }
     }
 
     /// Drops messages until the mempool is within its bounds. Messages in the chain go first, then

@@ -241,6 +241,10 @@ impl ProposalCheck {
         {
             state.registry = Rc::clone(shared).into();
         }
+        // Two states of one block differ in little but their registries.
+        if let Some(last) = self.computed.back().and_then(|known| known.state.as_ref()) {
+            state.share_lists_with(last);
+        }
         let checkpoint = state.checkpoint(index, point.height, point.hash);
 
         if self.computed.len() == CACHED_STATES_MAX {

@@ -510,7 +510,7 @@ pub fn voters_after(db: &dyn DbView, network: &Network, index: SealIndex) -> Opt
         _ => tables::seal(db, index)?.voters_at,
     };
     match brought_at {
-        SealIndex::GENESIS => Some(Anchor::genesis(network).state.voters),
+        SealIndex::GENESIS => Some(Anchor::genesis(network).state.voters.to_vec()),
         at => tables::seal(db, at)?.seal.voters,
     }
 }

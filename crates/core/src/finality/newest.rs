@@ -62,10 +62,7 @@ impl NewestSeals {
                 return Err("the state of a seal");
             }
 
-            // States with the same registry share one copy of it.
-            if state.registry == self.anchor.state.registry {
-                state.registry = self.anchor.state.registry.clone();
-            }
+            state.share_lists_with(&self.anchor.state);
             let anchor = Rc::new(Anchor::new(checkpoint, state));
             self = NewestSeals::new(anchor, self.network, self.plans);
             self.plans.shrink_anchor_before(checkpoint.index);
@@ -181,12 +178,12 @@ impl NewestSeals {
 
     /// Forgets the states of the seals below an index, also in the database.
     pub(crate) fn forget_states(&mut self, below: SealIndex, db: &mut Overlay) {
-        self.plans.retain_anchors_from(below);
-        let end = tables::index_key(below);
-        while let Some((key, _)) = db.next(Table::States, &[])
-            && key < end
-        {
-            db.delete(Table::States, key);
+        // The table has the same states as the plans, but for that of genesis. To look for them
+        // there would read megabytes.
+        for index in self.plans.forget_anchors_below(below) {
+            if index != SealIndex::GENESIS {
+                db.delete(Table::States, tables::index_key(index));
+            }
         }
     }
 

@@ -26,7 +26,7 @@ use crate::contract::tables::{self, DbView, Table};
 use crate::rules::sealed::SealedState;
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
-use crate::types::clock::{Monotonic, Timestamp};
+use crate::types::clock::{Monotonic, Now, Timestamp};
 use crate::types::endpoint::Endpoint;
 use crate::types::hash::hash;
 use crate::types::host_port::HostPort;
@@ -210,24 +210,19 @@ impl AddressBook {
         peers: &Peers,
     ) -> bool {
         let Peers { network, verifier, .. } = peers;
+        let mut wanted = Vec::new();
         for record in records {
-            let is_later =
-                record.signed_at >= self.record_signed_at(&record.key).plus(RECORD_INTERVAL_MIN_MS);
-            let is_ahead = record.signed_at > ctx.now.wall.plus(AHEAD_MS);
-            // Records must be dated `RECORD_INTERVAL_MIN_MS` apart, which limits the current ones.
-            // But a member can sign millions with past dates, so those are limited by their arrival
-            // time.
-            let is_past = record.signed_at.plus(AHEAD_MS) < ctx.now.wall;
-            let is_too_soon = is_past
-                && self
-                    .record_accepted_at
-                    .get(&record.key)
-                    .is_some_and(|at| ctx.now.mono < at.plus(RECORD_INTERVAL_MIN_MS));
-            if !is_later || is_ahead || is_too_soon {
-                continue;
+            if self.is_news(record, ctx.now)
+                && state.member(&network.address_of(&record.key)).is_some()
+            {
+                wanted.push(record);
             }
+        }
+        verifier.check_ahead(wanted.iter().map(|record| record.claim(network)));
 
-            if state.member(&network.address_of(&record.key)).is_none() {
+        for record in wanted {
+            // An earlier record of the list may be of the same member.
+            if !self.is_news(record, ctx.now) {
                 continue;
             }
 
@@ -243,6 +238,22 @@ impl AddressBook {
             }
         }
         true
+    }
+
+    /// Whether a record may replace the one that we have of its member.
+    fn is_news(&self, record: &PeerRecord, now: Now) -> bool {
+        let is_later =
+            record.signed_at >= self.record_signed_at(&record.key).plus(RECORD_INTERVAL_MIN_MS);
+        let is_ahead = record.signed_at > now.wall.plus(AHEAD_MS);
+        // Records must be dated `RECORD_INTERVAL_MIN_MS` apart, which limits the current ones. But a
+        // member can sign millions with past dates, so those are limited by their arrival time.
+        let is_past = record.signed_at.plus(AHEAD_MS) < now.wall;
+        let is_too_soon = is_past
+            && self
+                .record_accepted_at
+                .get(&record.key)
+                .is_some_and(|at| now.mono < at.plus(RECORD_INTERVAL_MIN_MS));
+        is_later && !is_ahead && !is_too_soon
     }
 
     /// Signs a new record of our own if the last one names other hosts, or was signed before our

@@ -279,7 +279,7 @@ impl PendingSyncBase {
                 db.put(Table::Figures, round.0.to_be_bytes().to_vec(), &state.figures);
             }
             let registry = Some(state.registry.to_vec());
-            let voters = Some(state.voters.clone());
+            let voters = Some(state.voters.to_vec());
             let genesis = (index == SealIndex(1)).then_some(anchor);
             store_seal(db, Seal { certificate, registry, voters }, genesis);
         }

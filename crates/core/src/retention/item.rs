@@ -87,7 +87,7 @@ impl Position {
     /// The position before the first seal.
     pub fn genesis(network: &Network) -> Position {
         let Anchor { checkpoint, state, .. } = Anchor::genesis(network);
-        Position { checkpoint, signers: state.voters.clone(), voters: Some(state.voters) }
+        Position { checkpoint, signers: state.voters.to_vec(), voters: Some(state.voters.to_vec()) }
     }
 
     /// The seal against which to verify the link at `index`: this one, or a listed one in between.

@@ -349,11 +349,10 @@ impl Plans {
         }
     }
 
-    /// Forgets the anchors below an index.
-    pub(crate) fn retain_anchors_from(&self, index: SealIndex) {
+    /// Forgets the anchors below an index, and returns their indices.
+    pub(crate) fn forget_anchors_below(&self, index: SealIndex) -> Vec<SealIndex> {
         let mut anchors = self.anchors.borrow_mut();
-        let keep = anchors.split_off(&index);
-        *anchors = keep;
+        anchors.extract_if(..index, |_, _| true).map(|(forgotten, _)| forgotten).collect()
     }
 
     /// The state of a seal, if it is known here.

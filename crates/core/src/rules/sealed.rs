@@ -104,7 +104,7 @@ pub struct SealedState {
     pub later_parameters: Vec<Setting>,
     /// Members heard since the oldest of the `full_seals`; while these are fewer than
     /// `voting_rounds`, all that were ever heard. Sorted by address.
-    pub heard: Vec<SeenMember>,
+    pub heard: SharedList<SeenMember>,
     /// Members that were heard in this round or later are active, which means that they draw
     /// tickets.
     pub active_since: Round,
@@ -115,15 +115,15 @@ pub struct SealedState {
     /// The random seed from which plans are drawn.
     pub beacon: Hash,
     /// Commitments to secrets that are due in the next two rounds.
-    pub commitments: Vec<Commitment>,
+    pub commitments: SharedList<Commitment>,
     /// Keys of the messages that blocks hold for the sealed round. Messages for it are still valid
     /// in the next round, but not these once more.
-    pub statements: Vec<Statement>,
+    pub statements: SharedList<Statement>,
     /// Equivocations that are proven already, as long as blocks could prove them again.
     pub offences: Vec<Offence>,
     pub penalties: Vec<Penalty>,
     /// The voters on the next seal, sorted by address.
-    pub voters: Vec<Voter>,
+    pub voters: SharedList<Voter>,
     /// The votes of members for open decisions, sorted by public key.
     pub ballots: Vec<Ballot>,
     /// Who has written records, sorted by public key. Former members stay, since they may come
@@ -313,7 +313,7 @@ impl SealedState {
             last_round: self.round,
         });
         self.heard = heard.collect();
-        self.voters = voters.to_vec();
+        self.voters = voters.to_vec().into();
         self.full_seals.clear();
         self.active_since = Round(0);
 
@@ -356,9 +356,18 @@ impl SealedState {
     /// Drops the three long lists that are read only in the newest state. What is left still gives
     /// the plan of a round and decides which messages are valid, but no longer has its digest.
     pub(crate) fn drop_superseded_lists(&mut self) {
-        self.commitments = Vec::new();
-        self.statements = Vec::new();
+        self.commitments = SharedList::default();
+        self.statements = SharedList::default();
         self.figures.members = Vec::new();
+    }
+
+    /// Frees each long list that the other state has too.
+    pub(crate) fn share_lists_with(&mut self, other: &SealedState) {
+        self.registry.share_if_equal(&other.registry);
+        self.heard.share_if_equal(&other.heard);
+        self.commitments.share_if_equal(&other.commitments);
+        self.statements.share_if_equal(&other.statements);
+        self.voters.share_if_equal(&other.voters);
     }
 
     fn is_well_formed(&self) -> bool {
@@ -477,11 +486,11 @@ pub(crate) fn genesis_state(network: &Network) -> SealedState {
         active_since: Round(0),
         full_seals: Vec::new(),
         beacon: beacon::genesis(&network.id()),
-        commitments: Vec::new(),
-        statements: Vec::new(),
+        commitments: SharedList::default(),
+        statements: SharedList::default(),
         offences: Vec::new(),
         penalties: Vec::new(),
-        voters,
+        voters: voters.into(),
         ballots: Vec::new(),
         writers: Vec::new(),
         figures: Figures::default(),

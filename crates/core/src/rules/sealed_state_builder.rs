@@ -63,6 +63,7 @@ use crate::types::key::PublicKey;
 use crate::types::merkle::GrowingTree;
 use crate::types::network::Network;
 use crate::types::point::SealRef;
+use crate::types::shared_list::SharedList;
 use crate::types::tx::{Body, Statement, Subject, Tx, TxKey};
 
 /// Builds the next sealed state from the blocks since the last seal.
@@ -321,15 +322,15 @@ impl SealedStateBuilder {
             voids: decided.voids,
             parameters: decided.parameters,
             later_parameters: decided.later_parameters,
-            heard: Vec::new(),
+            heard: SharedList::default(),
             active_since,
             full_seals,
             beacon: self.next_beacon(),
-            commitments,
-            statements,
+            commitments: commitments.into(),
+            statements: statements.into(),
             offences: offences.copied().collect(),
             penalties: self.penalties(network),
-            voters,
+            voters: voters.into(),
             ballots: ballots.collect(),
             writers: Vec::new(),
             figures: Figures::default(),
@@ -342,7 +343,10 @@ impl SealedStateBuilder {
         let members = state.members().map(|member| member.address);
         let weight_of = weight_lookup(&self.previous_seal, network);
         state.figures = self.figures.current_figures(network, weight_of, members);
-        without_spare_room(state)
+
+        let mut state = without_spare_room(state);
+        state.share_lists_with(before);
+        state
     }
 
     /// The commitments that are due in this round or later, sorted. One since the last seal
@@ -522,7 +526,7 @@ mod tests {
     fn new_commitment_replaces_the_sealed_one_and_past_ones_are_left_out() {
         let mut before = Anchor::genesis(&Network::test());
         before.state.commitments =
-            vec![commitment(4, 1, 0), commitment(5, 2, 0), commitment(5, 3, 0)];
+            vec![commitment(4, 1, 0), commitment(5, 2, 0), commitment(5, 3, 0)].into();
         let mut builder = SealedStateBuilder::new(Rc::new(before));
         for due in [commitment(4, 2, 9), commitment(5, 1, 9), commitment(5, 3, 9)] {
             builder.commitments.insert((due.round, due.public_key), due.commitment);

@@ -29,13 +29,16 @@ use crate::types::evidence::{Offence, OffenceKind};
 use crate::types::hash::Hash;
 use crate::types::header::Header;
 use crate::types::key::PublicKey;
+use crate::types::layered_set::LayeredSet;
 use crate::types::point::SealRef;
-use crate::types::tx::{Body, Statement, Tx, TxKey};
+use crate::types::tx::{Body, Statement, Subject, Tx, TxKey};
 
 /// How long an equivocation can be proven in a block (§7): for this many rounds after two blocks
 /// for one slot, and for this many seals after two votes for one step. The penalty lasts as many
 /// rounds.
 pub(crate) const EVIDENCE_AGE_MAX: u64 = 24;
+/// No key sorts before this one.
+const LOWEST_KEY: PublicKey = PublicKey([0; 32]);
 
 /// The state at the end of a chain, against which its next block is validated.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,11 +48,12 @@ pub struct ChainState {
     anchors: Anchors,
     /// Keys of the messages that the chain holds for the last two rounds: a block may not repeat
     /// them.
-    included_message_keys: BTreeSet<Statement>,
+    included_message_keys: LayeredSet<Statement>,
     /// Proven equivocations that a later block could otherwise prove again.
     offences: BTreeSet<Offence>,
-    /// Commitments to secrets that are due in the present round or later.
-    commitments: BTreeMap<(Round, PublicKey), Hash>,
+    /// Commitments to secrets that are due in the present round or later. A member has at most one
+    /// for each round.
+    commitments: LayeredSet<Commitment>,
     /// Who has forged in the present round: only the first block of a forger reveals its secret.
     forgers_this_round: BTreeSet<PublicKey>,
     record_usage: Written,
@@ -99,9 +103,9 @@ impl ChainState {
         ChainState {
             round,
             anchors: Anchors { named, present: named, before: named },
-            included_message_keys: BTreeSet::new(),
+            included_message_keys: LayeredSet::default(),
             offences: BTreeSet::new(),
-            commitments: BTreeMap::new(),
+            commitments: LayeredSet::default(),
             forgers_this_round: BTreeSet::new(),
             record_usage: Written::default(),
         }
@@ -116,15 +120,11 @@ impl ChainState {
     /// round is `present`. The forgers of the round are not needed: no block of this round can
     /// follow the sealed one.
     pub fn from_sealed(state: &SealedState, named: SealRef, present: SealRef) -> ChainState {
-        // `collect` fills the nodes of these two large trees, where single insertions leave half empty.
-        let commitments = state.commitments.iter();
         ChainState {
             anchors: Anchors { named, present, before: present },
-            included_message_keys: state.statements.iter().copied().collect(),
+            included_message_keys: LayeredSet::new(state.statements.clone()),
             offences: state.offences.iter().copied().collect(),
-            commitments: commitments
-                .map(|due| ((due.round, due.public_key), due.commitment))
-                .collect(),
+            commitments: LayeredSet::new(state.commitments.clone()),
             record_usage: Written::after(
                 state.writers.iter().map(|writer| (writer.public_key, writer.last)),
             ),
@@ -190,7 +190,18 @@ impl ChainState {
         if has_forged {
             return None;
         }
-        self.commitments.get(&(round, *forger))
+        self.find_commitment(round, *forger).map(|due| &due.commitment)
+    }
+
+    fn find_commitment(&self, round: Round, member: PublicKey) -> Option<&Commitment> {
+        let found = self.commitments.first_from(&lowest_commitment(round, member))?;
+        (found.round == round && found.public_key == member).then_some(found)
+    }
+
+    fn remove_commitment(&mut self, (round, member): (Round, PublicKey)) -> Option<Commitment> {
+        let found = *self.find_commitment(round, member)?;
+        self.commitments.remove(&found);
+        Some(found)
     }
 
     /// Adds a valid block to the chain, and drops what no later block can need. The result takes
@@ -239,9 +250,10 @@ impl ChainState {
         let new_commitments: BTreeMap<_, _> =
             messages.iter().filter_map(|message| commitment_of(message, &beats)).collect();
         for (key, commitment) in new_commitments {
-            if let Some(replaced) = self.commitments.insert(key, commitment) {
-                undo.commitments.push(Commitment::from((key, replaced)));
+            if let Some(replaced) = self.remove_commitment(key) {
+                undo.commitments.push(replaced);
             }
+            self.commitments.insert(Commitment::from((key, commitment)));
         }
 
         // An offence that is too old to be proven again need not be remembered.
@@ -278,14 +290,12 @@ impl ChainState {
                 TxKey::Record { .. } => self.record_usage.take_back(message),
             }
             if let Some((key, _)) = commitment_of(message, &beats) {
-                self.commitments.remove(&key);
+                self.remove_commitment(key);
             }
         }
 
         self.included_message_keys.extend(undo.statements);
-        let commitments = undo.commitments.into_iter();
-        self.commitments
-            .extend(commitments.map(|due| ((due.round, due.public_key), due.commitment)));
+        self.commitments.extend(undo.commitments);
 
         if undo.first {
             self.forgers_this_round.remove(&header.forger);
@@ -321,17 +331,9 @@ impl ChainState {
         // Messages are valid in blocks of their round and the next. So no block can repeat those of
         // rounds before `round` − 1.
         let first_kept =
-            self.included_message_keys.iter().find(|statement| statement.round.next() >= round);
-        let kept = match first_kept.copied() {
-            Some(first) => self.included_message_keys.split_off(&first),
-            None => BTreeSet::new(),
-        };
-        let expired = std::mem::replace(&mut self.included_message_keys, kept);
-        undo.statements = expired.into_iter().collect();
-
-        let kept = self.commitments.split_off(&(round, PublicKey([0; 32])));
-        let expired = std::mem::replace(&mut self.commitments, kept);
-        undo.commitments = expired.into_iter().map(Commitment::from).collect();
+            Statement { round: round.previous(), sender: LOWEST_KEY, subject: Subject::Heartbeat };
+        undo.statements = self.included_message_keys.take_below(&first_kept);
+        undo.commitments = self.commitments.take_below(&lowest_commitment(round, LOWEST_KEY));
 
         undo.forgers = Some(std::mem::take(&mut self.forgers_this_round).into_iter().collect());
         undo.written = Some(self.record_usage.begin_round());
@@ -343,6 +345,11 @@ impl From<((Round, PublicKey), Hash)> for Commitment {
     fn from(((round, public_key), commitment): ((Round, PublicKey), Hash)) -> Commitment {
         Commitment { round, public_key, commitment }
     }
+}
+
+/// A bound that sorts before any commitment of this member for this round.
+fn lowest_commitment(round: Round, public_key: PublicKey) -> Commitment {
+    Commitment { round, public_key, commitment: Hash::default() }
 }
 
 /// The commitment in a heartbeat, with the round in which its secret is due and the key of the

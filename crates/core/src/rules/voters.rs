@@ -142,7 +142,7 @@ pub(crate) fn missing_weight(
 
     let election =
         Election::new(network, &registered, |address| heard_key(state, address), is_present);
-    if election.candidates == state.voters {
+    if state.voters == election.candidates {
         return None;
     }
     let mut missing = election.weight_missing_for_a_spare();

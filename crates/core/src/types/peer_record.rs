@@ -9,7 +9,7 @@ use super::clock::Timestamp;
 use super::codec;
 use super::endpoint::Endpoint;
 use super::host_port::HostPort;
-use super::key::{PublicKey, Purpose, SecretKey, Signature, Verifier};
+use super::key::{Claim, PublicKey, Purpose, SecretKey, Signature, Verifier};
 use super::network::Network;
 
 /// The most records in one message. An event can verify as many signatures.
@@ -74,8 +74,12 @@ impl PeerRecord {
 
     /// Whether the member signed it, for this network.
     pub fn is_signed(&self, network: &Network, verifier: &Verifier) -> bool {
+        verifier.verify_claim(&self.claim(network))
+    }
+
+    pub(crate) fn claim(&self, network: &Network) -> Claim {
         let parts: [&[u8]; 2] = [&codec::encode(&self.hosts), &self.signed_at.0.to_be_bytes()];
-        verifier.verify(&self.key, Purpose::Endpoint, &network.id(), &parts, &self.signature)
+        Claim::new(&self.key, Purpose::Endpoint, &network.id(), &parts, &self.signature)
     }
 
     /// The bucket that this record falls into when two nodes compare their address books.

@@ -16,6 +16,21 @@ impl<T> SharedList<T> {
     }
 }
 
+impl<T: Eq> SharedList<T> {
+    /// Frees these items if the other list has the same ones.
+    pub(crate) fn share_if_equal(&mut self, other: &SharedList<T>) {
+        if self == other {
+            self.0 = other.shared();
+        }
+    }
+}
+
+impl<T> Default for SharedList<T> {
+    fn default() -> SharedList<T> {
+        SharedList(Rc::default())
+    }
+}
+
 impl<T> Deref for SharedList<T> {
     type Target = Vec<T>;
 
@@ -89,5 +104,17 @@ mod tests {
         clone.push(3);
         assert_eq!(codec::encode(&list), codec::encode(&vec![1_u8, 2]));
         assert_eq!(clone, vec![1, 2, 3]);
+    }
+
+    #[test]
+    fn only_equal_lists_come_to_share_their_items() {
+        let list = SharedList::from(vec![1, 2]);
+        let mut equal = SharedList::from(vec![1, 2]);
+        equal.share_if_equal(&list);
+        assert_eq!(equal.as_ptr(), list.as_ptr());
+
+        let mut other = SharedList::from(vec![1, 3]);
+        other.share_if_equal(&list);
+        assert_eq!(other, vec![1, 3]);
     }
 }

@@ -3,7 +3,7 @@
 
 use crate::rules::sealed::Anchor;
 use crate::types::clock::Round;
-use crate::types::hash::Hash;
+use crate::types::hash::{Hash, Hasher};
 use crate::types::key::PublicKey;
 use crate::types::sign::VoteRecord;
 
@@ -15,8 +15,8 @@ pub(crate) struct WakeHeartbeats {
     /// Our last vote before the start, or `Some(None)` if we had never voted. `None` unless we have
     /// been a voter ever since the start.
     last_vote_before_start: Option<Option<VoteRecord>>,
-    /// The digest of the registry and the active members at the last seal.
-    members_at_last_seal: (Hash, Vec<PublicKey>),
+    /// The digests of the registry and of the active members at the last seal.
+    members_at_last_seal: (Hash, Hash),
     /// The first round in which the members that were last added to the registry can send
     /// heartbeats.
     newcomers_first_round: Option<Round>,
@@ -33,7 +33,7 @@ impl WakeHeartbeats {
         WakeHeartbeats {
             is_heartbeat_wanted: true,
             last_vote_before_start,
-            members_at_last_seal: registry_hash_and_members(sealed),
+            members_at_last_seal: registry_and_members_digests(sealed),
             newcomers_first_round: None,
         }
     }
@@ -45,7 +45,7 @@ impl WakeHeartbeats {
             self.last_vote_before_start = None;
         }
 
-        let (registry, members) = registry_hash_and_members(sealed);
+        let (registry, members) = registry_and_members_digests(sealed);
         let (last_registry, last_members) = &self.members_at_last_seal;
         let has_new_registry = registry != *last_registry;
         if has_new_registry || members != *last_members {
@@ -77,6 +77,10 @@ fn is_voter(sealed: &Anchor, own: &PublicKey) -> bool {
     sealed.state.voters.iter().any(|voter| voter.public_key == *own)
 }
 
-fn registry_hash_and_members(sealed: &Anchor) -> (Hash, Vec<PublicKey>) {
-    (sealed.checkpoint.registry, sealed.state.active().map(|member| member.public_key).collect())
+fn registry_and_members_digests(sealed: &Anchor) -> (Hash, Hash) {
+    let mut members = Hasher::new("active members");
+    for member in sealed.state.active() {
+        members.update(&member.public_key.0);
+    }
+    (sealed.checkpoint.registry, members.finish())
 }

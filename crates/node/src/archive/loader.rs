@@ -160,7 +160,7 @@ impl<'a> BackupImporter<'a> {
         let batch = self.import.take(&db, self.target.now, items);
         db.finish()?;
         let batch = batch.map_err(ArchiveError::Unproven)?;
-        Ok(self.new.store.persist(&batch)?)
+        Ok(self.new.store.persist(batch)?)
     }
 
     fn prune(&mut self, sealed: &Checkpoint) -> Result<(), StoreError> {
@@ -172,7 +172,7 @@ impl<'a> BackupImporter<'a> {
             let batch: Option<Batch> = self.import.prune(&db, sealed.round, keep_ms);
             db.finish()?;
             let Some(batch) = batch else { return Ok(()) };
-            store.persist(&batch)?;
+            store.persist(batch)?;
         }
     }
 }

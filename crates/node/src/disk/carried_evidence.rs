@@ -48,7 +48,7 @@ impl CarriedEvidence {
             batch.0.insert((Table::Evidence, key), Some(codec::encode(evidence)));
         }
         if !batch.is_empty() {
-            store.persist(&batch)?;
+            store.persist(batch)?;
         }
 
         // If the file stays, the next start writes the same rows again.

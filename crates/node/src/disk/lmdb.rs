@@ -43,7 +43,7 @@
     reason = "a memory map is unsafe to open; see the two places where it is done"
 )]
 
-use std::borrow::{Borrow, Cow};
+use std::borrow::Cow;
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::fd::BorrowedFd;
@@ -291,7 +291,7 @@ impl Store {
     /// Writes all of a batch or nothing; on disk when this returns, like all batches before it.
     ///
     /// After an error of this or any other write, call [`Store::recover`] before anything else.
-    pub fn persist(&mut self, batch: impl Borrow<Batch>) -> Result<(), StoreError> {
+    pub fn persist(&mut self, batch: Batch) -> Result<(), StoreError> {
         crash::point();
         let changes = self.changes_of(batch)?;
         self.commit(changes)?;
@@ -301,7 +301,7 @@ impl Store {
 
     /// Writes all of a batch or nothing, usually to the journal. Reads see it at once. A power cut
     /// before the next [`Store::flush`] may lose it, together with all later batches.
-    pub fn append(&mut self, batch: impl Borrow<Batch>) -> Result<(), StoreError> {
+    pub fn append(&mut self, batch: Batch) -> Result<(), StoreError> {
         let changes = self.changes_of(batch)?;
         let fits = self.journal_used_bytes() + changes.memory_bytes() <= JOURNAL_BYTES;
         if !fits || self.is_short_of_space || self.is_journal_unavailable {
@@ -376,9 +376,8 @@ impl Store {
     }
 
     /// The changes of a batch, together with the pending mirror of the sign state, if there is one.
-    /// A batch that is given by value is freed here, before LMDB makes a third copy of it.
-    fn changes_of(&self, batch: impl Borrow<Batch>) -> Result<Changes, StoreError> {
-        let Some(mut changes) = Changes::from_batch(batch.borrow()) else {
+    fn changes_of(&self, batch: Batch) -> Result<Changes, StoreError> {
+        let Some(mut changes) = Changes::from_batch(batch) else {
             // This happens only if the core has made a key too long, or left the height out of one.
             return Err(StoreError::from_lmdb(&self.dir, "write", MdbError::BadValSize.into()));
         };

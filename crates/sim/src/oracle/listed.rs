@@ -53,7 +53,7 @@ impl Oracle {
             state.heard.iter().filter(|member| last.registered(&member.address).is_none());
         state.leaving =
             leaving.filter_map(|member| state.member(&member.address).copied()).collect();
-        state.voters.clone_from(&voters);
+        state.voters = voters.clone().into();
         state.full_seals = Vec::new();
         state.active_since = Round(0);
         state.registry = last.registry.clone();

@@ -114,7 +114,7 @@ impl Oracle {
             return CertificateVerdict::Unknown;
         };
         let before_id = before.checkpoint.id();
-        let voters = before.state.voters.clone();
+        let voters = before.state.voters.to_vec();
         if !before.may_precede(checkpoint.round) {
             return CertificateVerdict::No("of a round that is sealed already");
         }

@@ -122,11 +122,11 @@ pub(crate) fn state_after(
         active_since: window_start(&full, values.activity_rounds),
         full_seals: full,
         beacon: next_beacon(network, chain, seals),
-        commitments: commitments(chain, round),
-        statements: statements(chain, round),
+        commitments: commitments(chain, round).into(),
+        statements: statements(chain, round).into(),
         offences: unexpired_offences(chain, round),
         penalties: active_penalties(network, chain, seals, round),
-        voters,
+        voters: voters.into(),
         leaving,
         ballots,
         registry: decided.registry.into(),
@@ -243,7 +243,7 @@ fn next_voters(
         });
         let stay: Vec<Voter> = stay.copied().collect();
         let releases =
-            network.genesis_rules().is_some_and(|rules| rules.revision() > 0) && stay != *old;
+            network.genesis_rules().is_some_and(|rules| rules.revision() > 0) && *old != stay;
         if releases {
             for voters in [stay, candidates] {
                 if voters.len() > 3 && quorum_appears_in(&blocks, &voters) {
@@ -251,7 +251,7 @@ fn next_voters(
                 }
             }
         }
-        return old.clone();
+        return old.to_vec();
     }
     // A member that was voted out still loses its vote if a quorum of the others was heard.
     let stay = old.iter().filter(|voter| {
@@ -259,7 +259,7 @@ fn next_voters(
         registry.iter().any(|entry| entry.address == address)
     });
     let stay: Vec<Voter> = stay.copied().collect();
-    if quorum_appears_in(&blocks, &stay) { stay } else { old.clone() }
+    if quorum_appears_in(&blocks, &stay) { stay } else { old.to_vec() }
 }
 
 /// The new beacon: the hash of the previous seal's beacon and the secrets revealed since.

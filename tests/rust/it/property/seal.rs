@@ -300,7 +300,7 @@ proptest! {
             sample: &sample,
             blocks: history.steps.iter().map(|step| &step.block).collect(),
             seals: history.seals.iter().map(|(_, blocks)| *blocks).collect(),
-            voters: history.seals.iter().map(|(anchor, _)| anchor.state.voters.clone()).collect(),
+            voters: history.seals.iter().map(|(anchor, _)| anchor.state.voters.to_vec()).collect(),
         };
         for (at, (anchor, _)) in history.seals.iter().enumerate().skip(1) {
             slow.check(at, &anchor.state);

@@ -296,7 +296,7 @@ fn parameter_of_a_later_version_is_taken_in_as_it_is() {
 fn owners_are_told_to_update_only_when_more_than_a_third_wants_an_unknown_parameter() {
     let Founders { network, voters, .. } = Founders::new(6);
     let mut state = Anchor::genesis(&network).state;
-    state.voters = voters;
+    state.voters = voters.into();
     let mut vote = |member: u8, parameter: u16| {
         let decision = Decision::Set(Setting { parameter, value: 1 });
         let choices = vec![Choice { decision, since: Round(1) }];

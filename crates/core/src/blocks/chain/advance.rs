@@ -23,6 +23,9 @@ use crate::types::point::Point;
 
 /// The most blocks that one event undoes or applies. Adopting a seal counts as one block.
 const BLOCKS_PER_EVENT_MAX: usize = 128;
+/// With more members than this, an event ends once it has adopted a round seal. Each such state takes
+/// a board a good part of a second, and adds up to 2 MiB to the event's batch.
+const MEMBERS_MAX_FOR_SEVERAL_SEALS: usize = 1_024;
 
 impl Chain {
     /// Moves towards the best chain as far as one event may, and returns what has changed.
@@ -42,7 +45,8 @@ impl Chain {
 
             if self.is_adoption_due() {
                 let can_continue = self.adopt_next_seal(db, &mut change);
-                if !can_continue {
+                let is_large = self.sealed().state.heard.len() > MEMBERS_MAX_FOR_SEVERAL_SEALS;
+                if !can_continue || (is_large && !change.sealed.is_empty()) {
                     break;
                 }
                 continue;

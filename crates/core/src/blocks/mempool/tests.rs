@@ -352,3 +352,21 @@ fn round_holds_a_short_record_of_every_member_and_loses_no_heartbeat() {
     assert_eq!(taken.len(), 2 * REGISTRY_MAX, "9 of a round's 19 blocks hold them all");
     assert_eq!(taken[..5_000].iter().filter(|it| **it).count(), REGISTRY_MAX);
 }
+
+#[test]
+fn heartbeats_of_thousands_replace_those_of_the_round_before_that_the_chain_has() {
+    let heartbeat = |number, round| {
+        let body = Body::Heartbeat { version: 0, commitment: Hash::default(), seal_tag: 0 };
+        Tx { body, ..unchecked(number, round) }
+    };
+    let mut mempool = Mempool::default();
+    let waiting = heartbeat(9_999, 5);
+    mempool.left(&vec![waiting.clone()].into());
+
+    let [old, new] = [5, 6].map(|round| Vec::from_iter((0..4_096).map(|at| heartbeat(at, round))));
+    mempool.joined(&old.into());
+    mempool.joined(&new.clone().into());
+
+    assert_eq!(mempool.txs.len(), super::REPLACING_MESSAGES_MIN);
+    assert!(new.iter().chain([&waiting]).all(|tx| mempool.contains(&tx.id())));
+}

@@ -173,7 +173,11 @@ impl Readers {
 
         let mut missing = Vec::new();
         for digest in self.agreed.clone().into_values().rev() {
-            if self.registries.contains_key(&digest) {
+            if let Some(held) = self.registries.get_mut(&digest) {
+                // A seal that came from a peer has brought a second copy.
+                if digest == sealed.checkpoint.registry {
+                    *held = sealed.state.registry.shared();
+                }
                 continue;
             }
             if let Some(registry) = own.registry(&digest) {

@@ -70,6 +70,7 @@ pub(super) struct OutageRecorder {
     /// At most one entry about each member is open, and at most one about ourselves.
     log: Log,
     phase: RecorderPhase,
+    /// Only those of whom we know something. Among thousands, few are ever seen or missed.
     members: BTreeMap<Address, ObservedMember>,
     /// The observations of the last update.
     last_observations: Option<Observations>,
@@ -213,18 +214,18 @@ impl OutageRecorder {
         is_connected: bool,
         updated_at: Timestamp,
     ) {
-        let mut last_observations = self.last_observations.take().unwrap_or_default();
+        let last_observations = self.last_observations.take().unwrap_or_default();
         self.last_observations = Some(observations.clone());
-        if !observations.keys().eq(last_observations.keys()) {
+        let has_same_members = observations.keys().eq(last_observations.keys());
+        if !has_same_members {
             self.members.retain(|member, _| observations.contains_key(member));
-            last_observations = Observations::default();
         }
 
         self.missing_members.clear();
-        // Both maps have the same keys, or the old one is empty. So they can be walked in step.
+        // Maps with the same keys can be walked in step.
         let mut previous_observations = last_observations.values();
         for (&member, &observation) in observations.iter() {
-            let previous = previous_observations.next();
+            let previous = if has_same_members { previous_observations.next() } else { None };
             let is_missing = matches!(observation, PresenceObservation::Missing { .. });
             if is_missing {
                 self.missing_members.push((member, observation));
@@ -232,10 +233,9 @@ impl OutageRecorder {
 
             let has_changed = previous != Some(&observation);
             if has_changed || is_missing {
-                self.members.entry(member).or_insert_with(|| ObservedMember {
-                    missing_since: Some(updated_at),
-                    ..ObservedMember::default()
-                });
+                if !last_observations.contains_key(&member) {
+                    self.members.entry(member).or_default().missing_since = Some(updated_at);
+                }
                 self.update_member(now, member, observation, is_connected);
             }
         }
@@ -375,11 +375,14 @@ impl OutageRecorder {
         is_connected: bool,
     ) {
         let recorded_fact = self.ongoing_entry(Some(address)).map(|entry| entry.fact.clone());
-        let Some(member) = self.members.get_mut(&address) else { return };
+        let member = self.members.entry(address).or_default();
         let (since, said_goodbye, is_away) = match observation {
             PresenceObservation::Online | PresenceObservation::NotMissed => {
                 let was_online = member.was_online || observation == PresenceObservation::Online;
                 *member = ObservedMember { was_online, ..ObservedMember::default() };
+                if !was_online {
+                    self.members.remove(&address);
+                }
                 self.close_entry(Some(address), now.wall);
                 return;
             }

@@ -90,7 +90,7 @@ impl Blocks {
                 seal.registry = Some(state.registry.to_vec());
             }
             if has_new_voters {
-                seal.voters = Some(state.voters.clone());
+                seal.voters = Some(state.voters.to_vec());
             }
         }
 

@@ -53,7 +53,7 @@ fn elect(network: &Network, groups: &[Group]) -> (Vec<u8>, Option<u64>) {
         Election::new(network, &state.registry, key_of, &is_present).next_voters(&state.voters);
     let mut weights = Vec::from_iter(voters.iter().map(|it| it.weight));
     weights.sort();
-    (weights, missing_weight(network, &SealedState { voters, ..state }, &is_present))
+    (weights, missing_weight(network, &SealedState { voters: voters.into(), ..state }, &is_present))
 }
 
 #[test]

@@ -26,14 +26,14 @@ pub(super) struct Changes {
 
 impl Changes {
     /// The changes that a batch makes. `None` if LMDB would refuse one of its keys.
-    pub(super) fn from_batch(batch: &Batch) -> Option<Changes> {
+    pub(super) fn from_batch(batch: Batch) -> Option<Changes> {
         let mut changes = Changes::default();
-        for ((table, key), value) in &batch.0 {
-            let tree_key = TableLayout::for_table(*table).tree_key(key)?;
+        for ((table, key), value) in batch.0 {
+            let tree_key = TableLayout::for_table(table).tree_key(&key)?;
             if tree_key.len() > TREE_KEY_BYTES_MAX {
                 return None;
             }
-            let stored = value.as_ref().map(|bytes| value::add_checksum(*table, key, bytes));
+            let stored = value.map(|bytes| value::add_checksum(table, &key, bytes));
             changes.set(tree_key, stored);
         }
         Some(changes)

@@ -13,8 +13,13 @@ use hypernode_core::types::hash::hash;
 const CHECKSUM_BYTES: usize = 8;
 
 /// Returns `value` followed by a checksum of the table, the key and the value.
-pub(super) fn add_checksum(table: Table, key: &[u8], value: &[u8]) -> Vec<u8> {
-    [value, &checksum(table, key, value)].concat()
+pub(super) fn add_checksum(table: Table, key: &[u8], mut value: Vec<u8>) -> Vec<u8> {
+    let sum = checksum(table, key, &value);
+    value.reserve_exact(CHECKSUM_BYTES);
+    value.extend(sum);
+    // The journal's bound counts only the bytes that are used.
+    value.shrink_to_fit();
+    value
 }
 
 /// Returns the value without its checksum, or `None` if the checksum does not match.
@@ -33,7 +38,7 @@ mod tests {
 
     #[test]
     fn value_under_another_key_or_with_changed_byte_is_refused() {
-        let stored = add_checksum(Table::Main, b"key", b"value");
+        let stored = add_checksum(Table::Main, b"key", b"value".to_vec());
         assert_eq!(strip_checksum(Table::Main, b"key", &stored), Some(b"value".as_slice()));
         assert_eq!(strip_checksum(Table::Main, b"kez", &stored), None);
         assert_eq!(strip_checksum(Table::Pool, b"key", &stored), None);

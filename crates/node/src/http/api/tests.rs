@@ -49,7 +49,7 @@ fn serve_with<T: Send + 'static>(
     let executor = Rc::new(LocalExecutor::new());
     let (submissions, submitted) = smol::channel::bounded::<Submission>(1);
     let mut parts = parts(dir.path(), dir.path());
-    parts.store.persist(batch).expect("there is room");
+    parts.store.persist(batch.clone()).expect("there is room");
     let listener = bind(&path).expect("the directory is ours");
     let mode = std::fs::metadata(&path).expect("it is made").permissions().mode();
     assert_eq!(mode & 0o777, 0o660);

@@ -114,7 +114,7 @@ pub fn unheard(
 
 /// Counts the hosts from `first_victim` on that are voters in the state of `observer`.
 fn count_voting_victims(world: &World, observer: usize, first_victim: usize) -> usize {
-    let voters = state_of(world, observer).map_or(Vec::new(), |state| state.voters);
+    let voters = state_of(world, observer).map_or(Vec::new(), |state| state.voters.to_vec());
     let hosts = voters.iter().filter_map(|voter| world.participants.host_of(&voter.public_key));
     hosts.filter(|host| *host >= first_victim).count()
 }

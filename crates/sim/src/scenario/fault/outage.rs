@@ -59,7 +59,7 @@ pub fn outage(seed: &str, kind: NetworkKind, nodes: usize, away: Away) -> Outage
     let mut world = honest_network(seed, &spec);
     let from = world.settled_start_time(ROUNDS_BEFORE_OUTAGE);
     world.run_until(from);
-    let voters_before = state_of(&world, 0).map(|state| state.voters).unwrap_or_default();
+    let voters_before = state_of(&world, 0).map(|state| state.voters.to_vec()).unwrap_or_default();
     let seal_at_start = adopted_seal_index(&world, 0);
     // The three stay together, everybody else is alone.
     let sides: Vec<_> = (0..nodes).map(|host| (host + 1).saturating_sub(SURVIVORS)).collect();
@@ -82,7 +82,7 @@ pub fn outage(seed: &str, kind: NetworkKind, nodes: usize, away: Away) -> Outage
         !all_sealed(world, 0..nodes, seal_at_start + 1)
     });
     let resumed_ms = resumed.then_some(world.now - end);
-    let voters_after = state_of(&world, 0).map(|state| state.voters).unwrap_or_default();
+    let voters_after = state_of(&world, 0).map(|state| state.voters.to_vec()).unwrap_or_default();
     world.run_until(world.round_start_time(ROUNDS_BEFORE_OUTAGE + OUTAGE_ROUNDS + 3));
     world.check_disks();
     let final_voter_count = state_of(&world, 0).map_or(0, |state| state.voters.len());

@@ -102,7 +102,7 @@ impl Reader {
 
     /// A restart at index 1 that all nine keys have signed.
     pub(super) fn restart(&self) -> Restart {
-        let voters = self.builder.anchor.state.voters.clone();
+        let voters = self.builder.anchor.state.voters.to_vec();
         let Checkpoint { registry, voters: signers, .. } = self.builder.anchor.checkpoint;
         let checkpoint = Checkpoint {
             registry,

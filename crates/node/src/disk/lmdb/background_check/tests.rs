@@ -129,7 +129,7 @@ fn write_some(store: &mut Store, rows: &mut Rows, rng: &mut Rng) -> Result<(), S
         }
         batch.0.insert((Table::History, key(number)), rows.get(&key(number)).cloned());
     }
-    store.persist(&batch)
+    store.persist(batch)
 }
 
 fn finish_check(store: &mut Store) -> CheckState {

@@ -66,7 +66,7 @@ fn appended_batches_outlive_the_process_and_leave_lmdb_alone() {
     let before = fs::read(file(dir.path(), DATA_FILE)).unwrap();
     store.mirror_sign_state(vec![5]);
     for batch in [put(1, 10), put(2, 9_000), delete(0)] {
-        store.append(&batch).unwrap();
+        store.append(batch).unwrap();
     }
     store.flush().unwrap();
     assert!(fs::read(file(dir.path(), DATA_FILE)).unwrap() == before);
@@ -109,7 +109,7 @@ fn journal_is_not_replayed_on_an_older_or_newer_state_of_its_database() {
     store.persist(put(1, 10)).unwrap();
     store.append(put(2, 10)).unwrap();
     // A program that knows no journal writes to LMDB alone.
-    let foreign = Changes::from_batch(&put(3, 10)).unwrap();
+    let foreign = Changes::from_batch(put(3, 10)).unwrap();
     let salt = store.journal.as_ref().map(Journal::salt);
     store.require_open().unwrap().write(&Changes::default(), &foreign, salt).unwrap();
     drop(store);
@@ -289,7 +289,7 @@ fn inspection_counts_the_journal_and_a_clean_close_leaves_no_trace_of_it() {
     store.persist(put(2, 10)).unwrap();
     store.persist(put(4, 10)).unwrap();
     for batch in [delete(0), put(1, 50), put(2, 20), put(5, 30)] {
-        store.append(&batch).unwrap();
+        store.append(batch).unwrap();
     }
     drop(store);
     let look = || {
@@ -314,7 +314,7 @@ fn count_up_as_child(dir: &Path) {
     for number in 1..=last_number() {
         let mut batch = put(number, 1_000);
         batch.0.extend(delete(number - 1).0);
-        store.append(&batch).unwrap();
+        store.append(batch).unwrap();
         if number % 100 == 0 {
             store.take_in_journal().unwrap();
         }
