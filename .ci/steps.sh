@@ -31,6 +31,9 @@ needs_namespaces() {
         skip_script "$0 cannot make namespaces; run it as root. A container also needs --privileged"
 }
 
+# Runs a command in a network that leads nowhere.
+offline() { unshare --net sh -ec 'ip link set lo up; exec "$@"' offline "$@"; }
+
 # Installs Debian's packages for the commands that are missing: COMMAND, or COMMAND:PACKAGE if the names differ.
 # Scripts that run side by side could not share apt.
 install_missing() {

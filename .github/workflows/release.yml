@@ -11,8 +11,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # The parts of one job share their builds, and arm64 tries the database that armhf has left.
-        parts: [install, armhf arm64, reproduce, boot card card-page card-holder card-update, old-card, orange-pi]
+        # Groups and steps of .ci/full. Those of one job share their builds, and arm64 tries the database that armhf has left.
+        names: [card, install, armhf arm64, reproduce, boot, orange-pi]
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     # The build mounts and enters a Debian root of its own.
@@ -36,13 +36,13 @@ jobs:
         with:
           node-version: 26
       - run: .ci/prepare
-      - if: contains(matrix.parts, 'card')
+      - if: contains(matrix.names, 'card')
         # Imager 2.0.11, the oldest that the manual allows. A tag could be moved, so this names its commit.
         run: |
           git init --quiet target/rpi-imager
           git -C target/rpi-imager fetch --depth 1 https://github.com/raspberrypi/rpi-imager 2aa9677ac0800a229d5b14e1ad83f6363c5da8c4
           git -C target/rpi-imager checkout --quiet FETCH_HEAD
-      - run: .ci/full ${{ matrix.parts }}
+      - run: .ci/full ${{ matrix.names }}
         env:
           RPI_IMAGER: target/rpi-imager
   release:

@@ -1,7 +1,7 @@
 """One to four homes lose power, line or address. Each phone must get exactly the messages that are listed here.
 
     tests/system/run test_homes.py --defaults -k 'dead_line and 2-ben'    one story
-    .ci/full homes                                                        all of them, side by side
+    .ci/full alerts                                                       all of them, side by side
 
 Only Anna's port is open. SINCE and SPAN stand for the true times. `lib/home_story.py` says what else must hold.
 
