@@ -124,7 +124,8 @@ impl Watch {
                 return Err(CommandError::usage("--mute and --test exclude each other"));
             }
             return Err(CommandError::usage(
-                "--mute, --test and --tell each need a command of their own",
+                "--mute, --test and --tell each need a command of their own: leave out the other \
+                 options, such as --send",
             ));
         }
         if self.check_program && self.on_change.is_none() && !self.tell {

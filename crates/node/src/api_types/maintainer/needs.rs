@@ -109,7 +109,8 @@ fn describe_reason(reason: &Reason) -> NeedDocument {
              more than half of the restart keys.",
         ),
         "registry_stuck" => Some("Run `hypernode status` on each reader that does not agree."),
-        // A text with a command names its step already.
+        // These texts name their steps already.
+        "disk" => None,
         _ if text.contains('`') => None,
         _ => words.advice,
     };
