@@ -255,8 +255,8 @@ struct Driver {
     /// The inputs handled since the loop last yielded. Invariant: below `INPUTS_PER_YIELD_MAX` at
     /// the start of each iteration.
     inputs_since_yield: u32,
-    /// Whether a seal of a coin's network has come since the last tick. Other networks release no
-    /// memory, since they may have hundreds of seals a second, and would need it again at once.
+    /// Whether a block or a seal of a coin's network has come since the last tick. Other networks
+    /// release no memory, since they may have hundreds a second, and would need it again at once.
     has_memory_to_release: bool,
     /// Set when the core has asked for the process to stop.
     stop_reason: Option<StopReason>,
@@ -618,9 +618,13 @@ impl Driver {
 
         let now = self.clock.now();
         let sealed_before = self.sealed_height();
+        let tip_before = self.tip_height();
         let outcome = self.engine.borrow_mut().step(now, input, requests);
-        if self.sealed_height() != sealed_before {
+        let has_new_seal = self.sealed_height() != sealed_before;
+        if has_new_seal || self.tip_height() != tip_before {
             self.has_memory_to_release = self.engine.borrow().network().source == Source::Ledger;
+        }
+        if has_new_seal {
             // Writers and streams wait for this seal.
             self.yield_before_next_input();
             self.api.service.handle.request_tick();
@@ -732,6 +736,10 @@ impl Driver {
 
     fn sealed_height(&self) -> Option<Height> {
         self.engine.borrow().node().ok().map(Node::sealed_height)
+    }
+
+    fn tip_height(&self) -> Option<Height> {
+        self.engine.borrow().node().ok().map(Node::tip_height)
     }
 
     /// Drops all connections and pending requests, because the core that knew them has failed or

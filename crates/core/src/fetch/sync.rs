@@ -125,6 +125,8 @@ pub(crate) struct Sync {
 pub(crate) struct SyncInputs<'a> {
     pub chain: &'a Chain,
     pub relay: &'a Relay,
+    /// How many voters the newest certificate names. It comes before the blocks.
+    pub voter_count: usize,
 }
 
 impl Sync {

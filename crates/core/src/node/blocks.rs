@@ -364,7 +364,8 @@ impl Blocks {
         self.relay.numbering.follow(self.certificates.last(), self.certificates.electorate());
         self.announce_tip(ctx, peers);
         self.relay.tick(ctx, &self.mempool, peers);
-        let inputs = sync::SyncInputs { chain: &self.chain, relay: &self.relay };
+        let voter_count = self.certificates.electorate().voters().len();
+        let inputs = sync::SyncInputs { chain: &self.chain, relay: &self.relay, voter_count };
         self.sync.tick(ctx, &inputs, peers);
     }
 

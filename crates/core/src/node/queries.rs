@@ -71,6 +71,11 @@ impl Node {
         self.replica.sealed_height()
     }
 
+    /// The height of the best chain's last block.
+    pub fn tip_height(&self) -> Height {
+        self.replica.chain().tip().point.height
+    }
+
     /// The newest round seal whose block our chain has.
     pub fn newest_seal(&self) -> SealRef {
         self.replica.chain().sealed().seal

@@ -19,6 +19,9 @@ use super::pow::PowAddress;
 
 /// The most masternodes in a registry, and so the most founders and the most voters (§2).
 pub const REGISTRY_MAX: usize = 4096;
+/// With more members than this, a round's blocks and its state are so large that a node which
+/// catches up takes them in smaller steps.
+pub(crate) const MANY_MEMBERS: usize = 1_024;
 /// A quick seal is marked by this many leading zero bytes in `state`, which no real digest has.
 const QUICK_SEAL_ZERO_BYTES: usize = 24;
 

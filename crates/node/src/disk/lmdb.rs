@@ -304,7 +304,9 @@ impl Store {
     pub fn append(&mut self, batch: Batch) -> Result<(), StoreError> {
         let changes = self.changes_of(batch)?;
         let fits = self.journal_used_bytes() + changes.memory_bytes() <= JOURNAL_BYTES;
-        if !fits || self.is_short_of_space || self.is_journal_unavailable {
+        // The next flush would take such a batch in at once, and so write it twice.
+        let is_large = changes.memory_bytes() >= JOURNAL_BYTES / 2;
+        if !fits || is_large || self.is_short_of_space || self.is_journal_unavailable {
             return self.commit(changes);
         }
         let Some(journal) = &mut self.journal else { return self.begin_journal(changes) };
@@ -693,8 +695,12 @@ impl OpenStore {
         changes: &Changes,
         salt: Option<&[u8]>,
     ) -> heed::Result<()> {
-        // If the disk is full, the write itself reports that.
-        let _ = self.preallocate();
+        // A large write, as while the node catches up, would overwrite the zeros at once.
+        let is_small = (changes.memory_bytes() as u64) < PREALLOCATED_MIN_BYTES;
+        if is_small {
+            // If the disk is full, the write itself reports that.
+            let _ = self.preallocate();
+        }
         drop(self.kept_txn.take());
         let mut txn = self.env.write_txn()?;
 

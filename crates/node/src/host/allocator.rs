@@ -1,7 +1,7 @@
 //! Makes the C library give freed memory back to the system.
 //!
-//! A seal among thousands takes megabytes for a moment. Left alone, glibc would keep them for the
-//! rest of the hour, as holes between the things that last.
+//! Among thousands, a round's heartbeats and its seal each take megabytes for a moment. Left alone,
+//! glibc would keep them for the rest of the hour, as holes between the things that last.
 
 #![allow(unsafe_code, reason = "the allocator is set by calls to the C library")]
 

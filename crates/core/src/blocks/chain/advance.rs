@@ -18,14 +18,12 @@ use super::{Chain, ChainChange};
 use crate::contract::event_context::SignatureBudget;
 use crate::contract::tables::{self, DbView, Overlay};
 use crate::rules::refusal::Refusal;
+use crate::types::checkpoint::MANY_MEMBERS;
 use crate::types::header::Header;
 use crate::types::point::Point;
 
 /// The most blocks that one event undoes or applies. Adopting a seal counts as one block.
 const BLOCKS_PER_EVENT_MAX: usize = 128;
-/// With more members than this, an event ends once it has adopted a round seal. Each such state takes
-/// a board a good part of a second, and adds up to 2 MiB to the event's batch.
-const MEMBERS_MAX_FOR_SEVERAL_SEALS: usize = 1_024;
 
 impl Chain {
     /// Moves towards the best chain as far as one event may, and returns what has changed.
@@ -45,7 +43,8 @@ impl Chain {
 
             if self.is_adoption_due() {
                 let can_continue = self.adopt_next_seal(db, &mut change);
-                let is_large = self.sealed().state.heard.len() > MEMBERS_MAX_FOR_SEVERAL_SEALS;
+                // A second large state would add megabytes to this event's batch.
+                let is_large = self.sealed().state.voters.len() > MANY_MEMBERS;
                 if !can_continue || (is_large && !change.sealed.is_empty()) {
                     break;
                 }

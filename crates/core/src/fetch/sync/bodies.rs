@@ -38,6 +38,7 @@ use crate::contract::tables::Overlay;
 use crate::fetch::serve::ANSWER_BYTES_MAX;
 use crate::p2p::peers::{Peer, Peers};
 use crate::rules::refusal::Refusal;
+use crate::types::checkpoint::MANY_MEMBERS;
 use crate::types::clock::Monotonic;
 use crate::types::codec;
 use crate::types::hash::BlockHash;
@@ -47,6 +48,9 @@ use crate::types::tx::Tx;
 
 /// Bodies asked from one peer at once: few enough that a slow peer holds up little.
 pub(crate) const BODIES_PER_REQUEST_MAX: usize = 64;
+/// The same among thousands, whose heartbeats make 20 blocks nearly a megabyte. An answer is in
+/// memory four times while it is stored.
+const LARGE_BODIES_PER_REQUEST_MAX: usize = 20;
 /// How long a stalled chain comes after all others.
 const STALLED_CHAIN_PENALTY_MS: u64 = 120_000;
 /// Stalled chains that are remembered: as many as the tree may have tips.
@@ -82,6 +86,11 @@ impl Sync {
         self.plan_body_requests(ctx, inputs);
         self.ask_bodies_of_other_chain(ctx, inputs, peers);
 
+        let count_max = if inputs.voter_count > MANY_MEMBERS {
+            LARGE_BODIES_PER_REQUEST_MAX
+        } else {
+            BODIES_PER_REQUEST_MAX
+        };
         let Some(lowest) = self.bodies_to_request.front().copied() else { return };
         for (peer, height) in self.peers_in_asking_order(&lowest, peers) {
             if self.bodies.len() >= self.parallel_body_requests_max {
@@ -90,7 +99,7 @@ impl Sync {
             let count = self
                 .bodies_to_request
                 .iter()
-                .take(BODIES_PER_REQUEST_MAX)
+                .take(count_max)
                 .take_while(|point| point.height.0 <= height)
                 .count();
             if count == 0 {

@@ -63,6 +63,8 @@ struct Fixture {
     /// How often each body was asked for, and which peers were asked for any.
     asked: BTreeMap<Point, u32>,
     asked_of: BTreeSet<PeerId>,
+    most_asked_at_once: usize,
+    voter_count: usize,
     /// How often we began to fetch a peer's chain.
     attempts: usize,
     under_way: Vec<(u64, PeerId, PeerMessage)>,
@@ -111,6 +113,8 @@ impl Fixture {
             offers_invalid_blocks: false,
             asked: BTreeMap::new(),
             asked_of: BTreeSet::new(),
+            most_asked_at_once: 0,
+            voter_count: 9,
             attempts: 0,
             under_way: Vec::new(),
             builder,
@@ -135,7 +139,8 @@ impl Fixture {
             assert!(self.offers_invalid_blocks || self.refused == 0);
             self.sync.wake();
         }
-        let inputs = SyncInputs { chain: &self.chain, relay: &self.relay };
+        let inputs =
+            SyncInputs { chain: &self.chain, relay: &self.relay, voter_count: self.voter_count };
         self.sync.tick(&mut ctx, &inputs, &mut self.peers);
         for gone in self.peers.take_closed() {
             let owes = self.sync.on_disconnected(gone.peer.id);
@@ -160,6 +165,7 @@ impl Fixture {
         if let PeerMessage::WantBodies { points, .. } = message {
             points.iter().for_each(|point| *self.asked.entry(*point).or_default() += 1);
             self.asked_of.insert(peer);
+            self.most_asked_at_once = self.most_asked_at_once.max(points.len());
         }
         let behaviour = self.natures.get(&peer).cloned().unwrap_or(Behaviour::Stalls);
         let late = matches!(behaviour, Behaviour::Drips(_));
@@ -291,6 +297,17 @@ fn each_block_is_fetched_once_and_from_several_peers() {
     assert_eq!(test.blamed, []);
     assert!(!test.sync.is_running());
     assert!(test.sync.due() > Monotonic(test.ms), "no timer runs on");
+}
+
+#[test]
+fn fewer_bodies_are_asked_for_at_once_among_thousands() {
+    for (voter_count, at_once) in [(400, 64), (4_096, 20)] {
+        let mut test = Fixture { voter_count, ..Fixture::for_unsealed(200) };
+        let blocks = test.line(0, 1, 200);
+        test.join(2, 2, tip_of(&blocks), Behaviour::Honest(blocks.clone()));
+        assert!(test.run(&blocks, 60_000).is_some());
+        assert!((at_once / 2..=at_once).contains(&test.most_asked_at_once), "among {voter_count}");
+    }
 }
 
 #[test]

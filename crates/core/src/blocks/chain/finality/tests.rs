@@ -12,14 +12,15 @@ use crate::contract::note::Ruling;
 use crate::contract::tables::{DbView, Table, index_key, main_record, point_key};
 use crate::finality::certificates::AddSealResult;
 use crate::fixture::single_node::SingleNode;
-use crate::fixture::{self, Disk, key};
+use crate::fixture::{self, ChainBuilder, Disk, key};
 use crate::rules::refusal::Refusal;
 use crate::rules::sealed::Anchor;
 use crate::types::block::Block;
-use crate::types::checkpoint::{Voter, voters_digest};
+use crate::types::checkpoint::{MANY_MEMBERS, Voter, voters_digest};
 use crate::types::clock::{Height, Round, SealIndex, Slot};
-use crate::types::hash::Hash;
-use crate::types::network::{Listed, Network, Parameters};
+use crate::types::hash::{Hash, hash};
+use crate::types::key::SecretKey;
+use crate::types::network::{Founder, Listed, Network, Parameters};
 use crate::types::point::Point;
 use crate::types::rng::Rng;
 use crate::types::seal::Seal;
@@ -101,6 +102,40 @@ fn older_state_drops_three_lists_in_memory_and_stays_whole_on_disk() {
             Some(whole.state.to_bytes())
         );
         node.restart();
+    }
+}
+
+#[test]
+fn one_event_adopts_several_seals_unless_there_are_many_voters() {
+    for (voters, adopted_at_once) in [(5, 2), (MANY_MEMBERS + 1, 1)] {
+        let seeds = (0..voters).map(|number| hash("member", &[&number.to_be_bytes()]));
+        let keys = Vec::from_iter(seeds.map(|seed| SecretKey::from_seed(seed.0)));
+        let mut network = Network::clone(&network());
+        let first = network.founders[0];
+        let founders = keys.iter().map(|key| Founder { public_key: key.public(), ..first });
+        network.founders = founders.collect();
+        let network = Rc::new(network);
+
+        let mut ahead = SingleNode::new(network.clone());
+        ahead.builder = ChainBuilder::with_keys(network.clone(), keys.into_iter());
+        let slots = network.clock.slots;
+        let blocks = ahead.builder.line(ahead.chain.tip(), slots.into(), slots as usize, 2);
+        let mut behind = SingleNode::new(network);
+        for block in &blocks {
+            assert_eq!(ahead.take(block), HeaderVerdict::Added);
+            assert_eq!(behind.certify(&ahead.seal()), AddSealResult::Added);
+        }
+
+        behind.event(1, |node, db| {
+            let headers = blocks.iter().map(|block| block.header.clone()).collect();
+            node.chain.add_proven(node.now.mono, headers, db);
+            for block in &blocks {
+                node.chain.add_body(&block.header.hash(), &block.messages, db).unwrap();
+            }
+        });
+        assert_eq!(behind.change.sealed.len(), adopted_at_once);
+        behind.event(1, |_, _| {});
+        assert_eq!(behind.chain.sealed(), ahead.chain.sealed());
     }
 }
 

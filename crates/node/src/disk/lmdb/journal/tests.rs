@@ -233,6 +233,11 @@ fn journal_and_its_memory_stay_within_their_bound_whatever_is_appended() {
         last = number;
     }
     store.append(put(last, JOURNAL_BYTES / 2)).unwrap();
+    assert_eq!(store.journal_used_bytes(), 0, "so large a batch is written only once");
+    for number in [last - 1, last] {
+        store.append(put(number, JOURNAL_BYTES / 4)).unwrap();
+    }
+    assert!(store.journal_used_bytes() >= JOURNAL_BYTES / 2);
     store.flush().unwrap();
     assert_eq!(store.journal_used_bytes(), 0, "it was half full");
     drop(store);
