@@ -286,8 +286,11 @@ impl ChainBuilder {
         let votes: Vec<(u16, Signature)> = (0..)
             .zip(electorate.voters().iter().take(count))
             .map(|(position, voter)| {
-                let secret = (1..).map(key).find(|it| it.public() == voter.public_key);
-                let (at, secret) = ((checkpoint.index, 0, Step::Commit), secret.expect("numbered"));
+                let known = self.keys.get(&self.network.address_of(&voter.public_key)).cloned();
+                let secret = known
+                    .or_else(|| (1..).map(key).find(|key| key.public() == voter.public_key))
+                    .expect("the builder has the key, or it is numbered");
+                let at = (checkpoint.index, 0, Step::Commit);
                 let vote = Vote::sign(at, value, &secret, &self.network, &self.verifier);
                 (position, vote.signature)
             })

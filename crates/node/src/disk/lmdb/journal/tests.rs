@@ -251,14 +251,15 @@ fn failed_intake_loses_nothing_and_the_store_can_be_read_meanwhile() {
     let mut store = Store::open(dir.path(), NETWORK, 0).unwrap();
     store.limit_map_size(1 << 20);
     store.append(put(0, 10)).unwrap();
-    store.append(put(1, 1_500_000)).unwrap();
+    store.append(put(1, 750_000)).unwrap();
+    store.append(put(2, 750_000)).unwrap();
     assert!(matches!(store.take_in_journal(), Err(StoreError::MapFull { .. })));
     store.recover().unwrap();
-    assert_eq!(numbers(&store.reader()), [0, 1]);
+    assert_eq!(numbers(&store.reader()), [0, 1, 2]);
     store.allow_pruning_headroom(true);
-    store.append(put(2, 10)).unwrap();
+    store.append(put(3, 10)).unwrap();
     drop(store);
-    assert_eq!(stored(dir.path()), [0, 1, 2]);
+    assert_eq!(stored(dir.path()), [0, 1, 2, 3]);
 }
 
 #[test]
