@@ -304,8 +304,8 @@ impl Store {
     pub fn append(&mut self, batch: Batch) -> Result<(), StoreError> {
         let changes = self.changes_of(batch)?;
         let fits = self.journal_used_bytes() + changes.memory_bytes() <= JOURNAL_BYTES;
-        // The next flush would take such a batch in at once, and so write it twice.
-        let is_large = changes.memory_bytes() >= JOURNAL_BYTES / 2;
+        // The journal would have such a batch written twice, and spare hardly a flush.
+        let is_large = changes.memory_bytes() >= JOURNAL_BYTES / 4;
         if !fits || is_large || self.is_short_of_space || self.is_journal_unavailable {
             return self.commit(changes);
         }

@@ -225,17 +225,17 @@ fn intake_that_changes_no_row_still_ends_its_entries() {
 fn journal_and_its_memory_stay_within_their_bound_whatever_is_appended() {
     let dir = in_memory();
     let mut store = journaling(dir.path());
-    let sizes = [0; 20_000].into_iter().chain([700_000, 700_000, 700_000, 2 * JOURNAL_BYTES, 1]);
+    let sizes = [0; 20_000].into_iter().chain([500_000; 5]).chain([2 * JOURNAL_BYTES, 1]);
     let mut last = 0;
     for (number, bytes) in (1..).zip(sizes) {
         store.append(put(number, bytes)).unwrap();
         assert!(store.journal_used_bytes() <= JOURNAL_BYTES);
         last = number;
     }
-    store.append(put(last, JOURNAL_BYTES / 2)).unwrap();
+    store.append(put(last, JOURNAL_BYTES / 4)).unwrap();
     assert_eq!(store.journal_used_bytes(), 0, "so large a batch is written only once");
-    for number in [last - 1, last] {
-        store.append(put(number, JOURNAL_BYTES / 4)).unwrap();
+    for number in [last - 2, last - 1, last] {
+        store.append(put(number, JOURNAL_BYTES / 5)).unwrap();
     }
     assert!(store.journal_used_bytes() >= JOURNAL_BYTES / 2);
     store.flush().unwrap();
@@ -251,15 +251,16 @@ fn failed_intake_loses_nothing_and_the_store_can_be_read_meanwhile() {
     let mut store = Store::open(dir.path(), NETWORK, 0).unwrap();
     store.limit_map_size(1 << 20);
     store.append(put(0, 10)).unwrap();
-    store.append(put(1, 750_000)).unwrap();
-    store.append(put(2, 750_000)).unwrap();
+    for number in 1..=3 {
+        store.append(put(number, 500_000)).unwrap();
+    }
     assert!(matches!(store.take_in_journal(), Err(StoreError::MapFull { .. })));
     store.recover().unwrap();
-    assert_eq!(numbers(&store.reader()), [0, 1, 2]);
+    assert_eq!(numbers(&store.reader()), [0, 1, 2, 3]);
     store.allow_pruning_headroom(true);
-    store.append(put(3, 10)).unwrap();
+    store.append(put(4, 10)).unwrap();
     drop(store);
-    assert_eq!(stored(dir.path()), [0, 1, 2, 3]);
+    assert_eq!(stored(dir.path()), [0, 1, 2, 3, 4]);
 }
 
 #[test]
