@@ -295,7 +295,7 @@ class Changing(HolderTest):
         self.assertEqual(self.pc.change(to=to)["address"], to)
 
     def test_node_that_is_registered_cannot_replace_another(self) -> None:
-        self.assert_refused("has registered .* already", self.pc.change, old_node=SECOND)
+        self.assert_refused("has registered .* already; --from takes the old", self.pc.change, old_node=SECOND)
 
     def test_change_that_equals_the_collateral_is_refused(self) -> None:
         self.pc.holdings()

@@ -12,7 +12,7 @@ from decimal import Decimal
 
 from ..base.common import Failure, Json
 from ..base.network import Network
-from ..base.registration import WEIGHT_MAX, Node, encode_payload
+from ..base.registration import WEIGHT_MAX, Node, encode_payload, show_node
 from ..coin.collateral import label_for, lock_collaterals, refuse_to_spend
 from ..coin.mempool import find_dust
 from ..coin.rpc import Rpc
@@ -76,7 +76,10 @@ def change(options: HolderOptions, network: Network, rpc: Rpc) -> Json:
 def replace_collateral(options: HolderOptions, network: Network, wallets: Wallets, old_node: Node, node: Node) -> Json:
     rpc, held = wallets.own, locate_collaterals(network, wallets)
     if old_node.address != node.address:
-        refuse_if_registered(network, node, [it.node for it in held])
+        registered = [it.node for it in held]
+        if any(it.address == node.address for it in registered):
+            raise Failure(f"this wallet has registered {show_node(node)} already; --from takes the old address")
+        refuse_if_registered(network, node, registered)
     old = find_holding(network, wallets, held, old_node)
     wanted = choose_registration(options, network, wallets, old, node)
     require_holders_signature(options, rpc, old)

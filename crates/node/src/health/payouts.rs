@@ -102,7 +102,8 @@ pub(super) fn find_problem(files: &TimerFiles, now: Timestamp, uptime_ms: u64) -
         return Some(stopped(format!("the payouts have stopped: {}", shorten(&why))));
     }
     let warning = shorten(&status.warning?);
-    Some(Reason::new("payouts_warning", format!("the payouts go on, but {warning}")))
+    let text = format!("the payouts go on, but the timer's last run said: {warning}");
+    Some(Reason::new("payouts_warning", text))
 }
 
 fn stopped(text: String) -> Reason {

@@ -73,6 +73,6 @@ impl CoinNode {
         let message =
             format!("the coin's chain cannot be followed as the user {}: {why}", self.user);
         CommandError::new(Exit::Unreachable, "coin_node", message)
-            .action("nothing is changed; correct that, and run this again")
+            .action("nothing is changed, so you can run this again afterwards")
     }
 }

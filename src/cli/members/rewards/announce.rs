@@ -197,6 +197,11 @@ pub(super) fn repeat(api: &ApiClient, is_json: bool, out: &mut Output) -> Comman
     }
 
     out.line(format_args!("Wrote {} again.", format_count(written as u64, "report")))?;
+    if written == 0 && left == 0 {
+        out.line(
+            "This node knows of no report that new boards lack. A reader that has run longer may.",
+        )?;
+    }
     if left > 0 {
         let reports = format_count(left as u64, "report");
         out.line(format_args!("Run this again after the next seal, for {reports} more."))?;

@@ -360,7 +360,7 @@ impl Restart {
                 shell_quote(path)
             )),
             (None, Some(path)) => out.line(format_args!(
-                "It needs {missing}. Pass the file on for `hypernode network restart --file {} --key KEY`, beside the next keeper's node. Rounds that end meanwhile are not paid.",
+                "It needs {missing}. Pass the file on for `hypernode network restart --file {} --key KEY`, beside the next keeper's node. Rounds that end meanwhile earn no shares.",
                 shell_quote(path)
             )),
             (None, None) => out.line(format_args!("Nothing is sent. It needs {missing}: give --key for each.")),
