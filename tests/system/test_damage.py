@@ -325,9 +325,9 @@ def test_contact_outlasts_both_copies_of_the_settings(network):
     for name in ("data/settings.json", "data/settings.json.copy"):
         card.zero(name)
     card.start()
+    assert "settings are lost" in card.reasons()["file_damaged"], "from the first answer on"
     card.wait_for_health()
     assert card.do("/v1/settings")["contact"] == contact
-    assert "settings are lost" in card.reasons()["file_damaged"]
 
 
 def test_start_that_fails_without_damage_leads_to_the_page(network):

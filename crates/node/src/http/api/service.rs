@@ -85,7 +85,7 @@ pub struct ApiState {
     /// What the last look at the machine and its files has found.
     machine_warnings: RefCell<Vec<Reason>>,
     /// When the problems in the health reports were last looked for.
-    health_checked_at: Cell<Monotonic>,
+    health_checked_at: Cell<Option<Monotonic>>,
 }
 
 impl ApiState {
@@ -188,7 +188,7 @@ impl ApiState {
         self.machine_warnings.replace(warnings);
 
         self.refresh_node_problems();
-        self.health_checked_at.set(now.mono);
+        self.health_checked_at.set(Some(now.mono));
     }
 
     /// Like [`Self::refresh_health_problems`], but keeps the last warnings about the machine and its
@@ -231,7 +231,8 @@ impl ApiState {
 
     /// Like [`Self::refresh_health_problems`], unless that was done a moment ago.
     pub(super) fn refresh_stale_health_problems(&self, now: Monotonic) {
-        if now.since(self.health_checked_at.get()) >= HEALTH_AGE_MS_MAX {
+        let checked_at = self.health_checked_at.get();
+        if checked_at.is_none_or(|at| now.since(at) >= HEALTH_AGE_MS_MAX) {
             self.refresh_health_problems();
         }
     }
