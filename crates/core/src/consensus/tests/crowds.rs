@@ -118,7 +118,7 @@ fn measure(what: &str, cluster: &mut Cluster, voters: usize) -> u64 {
     bytes
 }
 
-/// With `TEST_SCALE=100` this has a full registry, and gives the figures of `docs/performance.md`.
+/// With `TEST_SCALE=100` this has a full registry. `--nocapture` shows what each view costs.
 #[test]
 fn stall_costs_about_as_much_as_its_views() {
     let voters = usize::try_from(hypernode_seeds::scaled(410)).unwrap().min(REGISTRY_MAX);
