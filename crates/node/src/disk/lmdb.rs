@@ -43,7 +43,7 @@
     reason = "a memory map is unsafe to open; see the two places where it is done"
 )]
 
-use std::borrow::{Borrow, Cow};
+use std::borrow::Cow;
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::fd::BorrowedFd;
@@ -291,7 +291,7 @@ impl Store {
     /// Writes all of a batch or nothing; on disk when this returns, like all batches before it.
     ///
     /// After an error of this or any other write, call [`Store::recover`] before anything else.
-    pub fn persist(&mut self, batch: impl Borrow<Batch>) -> Result<(), StoreError> {
+    pub fn persist(&mut self, batch: Batch) -> Result<(), StoreError> {
         crash::point();
         let changes = self.changes_of(batch)?;
         self.commit(changes)?;
@@ -301,10 +301,12 @@ impl Store {
 
     /// Writes all of a batch or nothing, usually to the journal. Reads see it at once. A power cut
     /// before the next [`Store::flush`] may lose it, together with all later batches.
-    pub fn append(&mut self, batch: impl Borrow<Batch>) -> Result<(), StoreError> {
+    pub fn append(&mut self, batch: Batch) -> Result<(), StoreError> {
         let changes = self.changes_of(batch)?;
         let fits = self.journal_used_bytes() + changes.memory_bytes() <= JOURNAL_BYTES;
-        if !fits || self.is_short_of_space || self.is_journal_unavailable {
+        // The next flush would take such a batch in at once, and so write it twice.
+        let is_large = changes.memory_bytes() >= JOURNAL_BYTES / 2;
+        if !fits || is_large || self.is_short_of_space || self.is_journal_unavailable {
             return self.commit(changes);
         }
         let Some(journal) = &mut self.journal else { return self.begin_journal(changes) };
@@ -376,9 +378,8 @@ impl Store {
     }
 
     /// The changes of a batch, together with the pending mirror of the sign state, if there is one.
-    /// A batch that is given by value is freed here, before LMDB makes a third copy of it.
-    fn changes_of(&self, batch: impl Borrow<Batch>) -> Result<Changes, StoreError> {
-        let Some(mut changes) = Changes::from_batch(batch.borrow()) else {
+    fn changes_of(&self, batch: Batch) -> Result<Changes, StoreError> {
+        let Some(mut changes) = Changes::from_batch(batch) else {
             // This happens only if the core has made a key too long, or left the height out of one.
             return Err(StoreError::from_lmdb(&self.dir, "write", MdbError::BadValSize.into()));
         };
@@ -694,8 +695,12 @@ impl OpenStore {
         changes: &Changes,
         salt: Option<&[u8]>,
     ) -> heed::Result<()> {
-        // If the disk is full, the write itself reports that.
-        let _ = self.preallocate();
+        // A large write, as while the node catches up, would overwrite the zeros at once.
+        let is_small = (changes.memory_bytes() as u64) < PREALLOCATED_MIN_BYTES;
+        if is_small {
+            // If the disk is full, the write itself reports that.
+            let _ = self.preallocate();
+        }
         drop(self.kept_txn.take());
         let mut txn = self.env.write_txn()?;
 

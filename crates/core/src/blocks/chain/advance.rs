@@ -18,6 +18,7 @@ use super::{Chain, ChainChange};
 use crate::contract::event_context::SignatureBudget;
 use crate::contract::tables::{self, DbView, Overlay};
 use crate::rules::refusal::Refusal;
+use crate::types::checkpoint::MANY_MEMBERS;
 use crate::types::header::Header;
 use crate::types::point::Point;
 
@@ -42,7 +43,9 @@ impl Chain {
 
             if self.is_adoption_due() {
                 let can_continue = self.adopt_next_seal(db, &mut change);
-                if !can_continue {
+                // A second large state would add megabytes to this event's batch.
+                let is_large = self.sealed().state.voters.len() > MANY_MEMBERS;
+                if !can_continue || (is_large && !change.sealed.is_empty()) {
                     break;
                 }
                 continue;

@@ -66,7 +66,7 @@ fn appended_batches_outlive_the_process_and_leave_lmdb_alone() {
     let before = fs::read(file(dir.path(), DATA_FILE)).unwrap();
     store.mirror_sign_state(vec![5]);
     for batch in [put(1, 10), put(2, 9_000), delete(0)] {
-        store.append(&batch).unwrap();
+        store.append(batch).unwrap();
     }
     store.flush().unwrap();
     assert!(fs::read(file(dir.path(), DATA_FILE)).unwrap() == before);
@@ -109,7 +109,7 @@ fn journal_is_not_replayed_on_an_older_or_newer_state_of_its_database() {
     store.persist(put(1, 10)).unwrap();
     store.append(put(2, 10)).unwrap();
     // A program that knows no journal writes to LMDB alone.
-    let foreign = Changes::from_batch(&put(3, 10)).unwrap();
+    let foreign = Changes::from_batch(put(3, 10)).unwrap();
     let salt = store.journal.as_ref().map(Journal::salt);
     store.require_open().unwrap().write(&Changes::default(), &foreign, salt).unwrap();
     drop(store);
@@ -233,6 +233,11 @@ fn journal_and_its_memory_stay_within_their_bound_whatever_is_appended() {
         last = number;
     }
     store.append(put(last, JOURNAL_BYTES / 2)).unwrap();
+    assert_eq!(store.journal_used_bytes(), 0, "so large a batch is written only once");
+    for number in [last - 1, last] {
+        store.append(put(number, JOURNAL_BYTES / 4)).unwrap();
+    }
+    assert!(store.journal_used_bytes() >= JOURNAL_BYTES / 2);
     store.flush().unwrap();
     assert_eq!(store.journal_used_bytes(), 0, "it was half full");
     drop(store);
@@ -246,14 +251,15 @@ fn failed_intake_loses_nothing_and_the_store_can_be_read_meanwhile() {
     let mut store = Store::open(dir.path(), NETWORK, 0).unwrap();
     store.limit_map_size(1 << 20);
     store.append(put(0, 10)).unwrap();
-    store.append(put(1, 1_500_000)).unwrap();
+    store.append(put(1, 750_000)).unwrap();
+    store.append(put(2, 750_000)).unwrap();
     assert!(matches!(store.take_in_journal(), Err(StoreError::MapFull { .. })));
     store.recover().unwrap();
-    assert_eq!(numbers(&store.reader()), [0, 1]);
+    assert_eq!(numbers(&store.reader()), [0, 1, 2]);
     store.allow_pruning_headroom(true);
-    store.append(put(2, 10)).unwrap();
+    store.append(put(3, 10)).unwrap();
     drop(store);
-    assert_eq!(stored(dir.path()), [0, 1, 2]);
+    assert_eq!(stored(dir.path()), [0, 1, 2, 3]);
 }
 
 #[test]
@@ -289,7 +295,7 @@ fn inspection_counts_the_journal_and_a_clean_close_leaves_no_trace_of_it() {
     store.persist(put(2, 10)).unwrap();
     store.persist(put(4, 10)).unwrap();
     for batch in [delete(0), put(1, 50), put(2, 20), put(5, 30)] {
-        store.append(&batch).unwrap();
+        store.append(batch).unwrap();
     }
     drop(store);
     let look = || {
@@ -314,7 +320,7 @@ fn count_up_as_child(dir: &Path) {
     for number in 1..=last_number() {
         let mut batch = put(number, 1_000);
         batch.0.extend(delete(number - 1).0);
-        store.append(&batch).unwrap();
+        store.append(batch).unwrap();
         if number % 100 == 0 {
             store.take_in_journal().unwrap();
         }
