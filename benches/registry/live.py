@@ -30,6 +30,8 @@ MAINTAINER_REQUESTS = 21
 PREPARE_QUORUM, ADDRESSES = 21, 26
 # Summaries take less than this, and records more.
 ADDRESS_BYTES_MAX = 2_000
+# An idle node takes less than this in two seconds.
+IDLE_CPU_MS_MAX = 50
 
 
 def sleep_until(moment: float) -> None:
@@ -166,7 +168,14 @@ class Bench:
         report = self.stage.ask()
         wait("the node's socket", 60, self.node.socket.exists, pause=0.1)
         wait("the node to fetch all rounds", 900, lambda: self.node.status()["seal"]["adopted"] >= report["seal"])
+        # It may still be checking heartbeats and addresses, which the first routes would seem to cost.
+        wait("the node to be idle", 300, self.is_node_idle)
         self.figures = measure_answers(self.node, report, self.options.seed)
+
+    def is_node_idle(self) -> bool:
+        before = cpu_ms(self.node.pid)
+        time.sleep(2)
+        return cpu_ms(self.node.pid) - before < IDLE_CPU_MS_MAX
 
     def measure_round_with_visitors(self) -> None:
         before = self.node.status()["duties"]
