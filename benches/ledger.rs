@@ -3,7 +3,7 @@
 //! A ledger of 600,000 blocks is made in the order in which Bismuth writes, then read from nothing
 //! as a node does it, in a process of its own each time so that making it does not count; beside it
 //! the `sqlite3` command sums up the same file. Both take turns, medians count, and nothing is
-//! asserted: read the ratios, and keep them in `docs/performance.md`.
+//! asserted: read the ratios.
 
 #![allow(clippy::print_stdout, reason = "a table on the terminal is what this is for")]
 #![allow(clippy::disallowed_methods, reason = "it takes times and its arguments")]

@@ -44,7 +44,7 @@ const HEIGHTLESS_ROWS_MAX: usize = 10_000;
 /// reading many of them would hold up the node for seconds.
 const FREE_TEXT_BYTES_MAX: usize = 2 * DATA_MAX;
 /// The memory that is planned for a ledger. It is enough for Bismuth's million rows
-/// (`docs/performance.md`). A ledger that takes more gives the health reason `ledger_large`.
+/// (`benches/ledger.rs`). A ledger that takes more gives the health reason `ledger_large`.
 pub const MEMORY_BYTES: u64 = 32 * 1024 * 1024;
 /// How many heights one query covers, at first and at most, and how long it should take.
 const HEIGHTS_PER_QUERY_INITIAL: u64 = 64;

@@ -82,8 +82,7 @@ pub fn sealing(
     measure(seed, kind, (trial, 0), on_progress)
 }
 
-/// Like [`sealing`], on links that lose `loss` frames of a thousand. The network has rules 1, like
-/// the one whose figures are in `docs/performance.md`.
+/// Like [`sealing`], on links that lose `loss` frames of a thousand. The network has rules 1.
 pub fn sealing_with_loss(
     seed: &str,
     (trial, loss): (Trial, u64),

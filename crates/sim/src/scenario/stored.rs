@@ -8,7 +8,7 @@ use crate::honest_network::honest_network;
 use crate::participants::{NetworkKind, NetworkSpec};
 
 /// Runs a network with the main network's parameters, and returns all rows of one host's database
-/// after each round. It has rules 1, like the one whose figures are in `docs/performance.md`.
+/// after each round. It has rules 1.
 pub fn stored(nodes: usize, rounds: u64) -> Vec<Batch> {
     let mut world =
         honest_network("stored", &NetworkSpec::new(nodes).with_kind(NetworkKind::Rules1));
