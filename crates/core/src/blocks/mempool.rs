@@ -13,7 +13,7 @@
 //! heartbeats first.
 //!
 //! Among thousands, the heartbeats of two rounds would take megabytes. So there each new one takes
-//! the place of a message of the round before, if the chain has that.
+//! the place of its sender's heartbeat of the round before, if the chain has that.
 
 mod pooled_txs;
 #[cfg(test)]
@@ -34,12 +34,12 @@ use crate::types::clock::{Round, Timestamp};
 use crate::types::codec;
 use crate::types::hash::TxId;
 use crate::types::message::reserve::RefusedAuthors;
-use crate::types::tx::{Body, Tx, TxKey};
+use crate::types::tx::{Body, Statement, Subject, Tx, TxKey};
 use pooled_txs::{PooledTx, PooledTxs};
 use waiting_records::WaitingRecords;
 
-/// From so many messages on, a new heartbeat replaces an old message of the chain. They are enough
-/// for one round of the largest registry, with its test reports.
+/// From so many messages on, a new heartbeat replaces its sender's last one. They are enough for
+/// one round of the largest registry, with its test reports.
 const REPLACING_MESSAGES_MIN: usize = REGISTRY_MAX + 256;
 
 /// Messages that wait for a block, by the round they are for.
@@ -422,8 +422,8 @@ impl Mempool {
     }
 
     fn insert(&mut self, id: TxId, tx: Tx, bytes: usize, in_chain: bool) {
-        if self.txs.len() >= REPLACING_MESSAGES_MIN && priority_of(&tx) == Priority::Heartbeats {
-            self.drop_one_in_chain_before(tx.round);
+        if self.txs.len() >= REPLACING_MESSAGES_MIN {
+            self.drop_replaced_heartbeat(&tx);
         }
 
         self.bytes += bytes;
@@ -441,10 +441,17 @@ impl Mempool {
         self.txs.insert(PooledTx { id, tx, bytes, in_chain });
     }
 
-    fn drop_one_in_chain_before(&mut self, round: Round) {
-        let Some(oldest) = self.txs.in_chain().next() else { return };
-        let id = oldest.id;
-        if oldest.tx.round < round {
+    /// If `tx` is a heartbeat of the present round, drops its sender's of the round before. That of
+    /// another member must stay, since a restart goes by it until a newer one comes.
+    fn drop_replaced_heartbeat(&mut self, tx: &Tx) {
+        let round = self.expired_before;
+        if !matches!(tx.body, Body::Heartbeat { .. }) || tx.round != round.next() {
+            return;
+        }
+        let older = Statement { round, sender: tx.sender, subject: Subject::Heartbeat };
+        let Some(held) = self.txs.get_by_key(&TxKey::Statement(older)) else { return };
+        let id = held.id;
+        if held.in_chain {
             self.remove(&id);
         }
     }

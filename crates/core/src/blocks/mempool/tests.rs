@@ -354,19 +354,23 @@ fn round_holds_a_short_record_of_every_member_and_loses_no_heartbeat() {
 }
 
 #[test]
-fn heartbeats_of_thousands_replace_those_of_the_round_before_that_the_chain_has() {
+fn among_thousands_a_heartbeat_replaces_only_its_senders_last_one_in_the_chain() {
     let heartbeat = |number, round| {
         let body = Body::Heartbeat { version: 0, commitment: Hash::default(), seal_tag: 0 };
         Tx { body, ..unchecked(number, round) }
     };
     let mut mempool = Mempool::default();
-    let waiting = heartbeat(9_999, 5);
+    mempool.expire(Round(6));
+    let waiting = heartbeat(4_000, 5);
     mempool.left(&vec![waiting.clone()].into());
+    let old = Vec::from_iter((0..4_000).map(|number| heartbeat(number, 5)));
+    mempool.joined(&old.clone().into());
 
-    let [old, new] = [5, 6].map(|round| Vec::from_iter((0..4_096).map(|at| heartbeat(at, round))));
-    mempool.joined(&old.into());
+    // The first hundred members have sent no new one.
+    let new = Vec::from_iter((100..=4_000).map(|number| heartbeat(number, 6)));
     mempool.joined(&new.clone().into());
 
-    assert_eq!(mempool.txs.len(), super::REPLACING_MESSAGES_MIN);
-    assert!(new.iter().chain([&waiting]).all(|tx| mempool.contains(&tx.id())));
+    assert_eq!(mempool.txs.len(), super::REPLACING_MESSAGES_MIN + 1);
+    let mut kept = new.iter().chain(&old[..100]).chain([&waiting]);
+    assert!(kept.all(|tx| mempool.contains(&tx.id())));
 }
