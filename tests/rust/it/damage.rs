@@ -38,7 +38,8 @@ const FLIPS: u64 = 300;
 fn build(dir: &Path, sample: &Sample) {
     let mut history = History::new(sample);
     let mut store = Store::open(dir, sample.network.id(), MAP).unwrap();
-    let (mut written, mut persist) = (0, |batch: Batch| store.persist(batch).unwrap());
+    let mut written = 0;
+    let mut persist = |batch: Batch| store.persist(batch).unwrap();
     for round in 0..6 {
         for slot in 0..5 {
             let key = history.juror(round, slot);

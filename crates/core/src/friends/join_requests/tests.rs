@@ -192,7 +192,8 @@ fn invitation_for_longer_than_a_week_is_refused() {
 #[test]
 fn request_is_outvoted_when_two_of_four_voters_have_declined() {
     let mut test = Fixture::new();
-    let (request, voters) = (test.request(3, 50, 60), test.builder.anchor.state.voters.to_vec());
+    let request = test.request(3, 50, 60);
+    let voters = test.builder.anchor.state.voters.to_vec();
     test.receive(0, 9, &request);
     assert_eq!(test.requests.contested().count(), 0);
 
